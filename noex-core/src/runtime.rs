@@ -4,13 +4,42 @@
 //! runtime keeps its own timers, because its clock may be paused.
 
 use std::future::poll_fn;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
+use tokio::sync::oneshot;
 use tokio::time::{self, Instant, Sleep, Timeout};
 
 use crate::node::LocalNode;
+use crate::task::{self, is_clock_paused};
+use crate::yielding::let_others_run;
+
+/// The future of [`delay`].
+pub type Delay = Pin<Box<dyn Future<Output = ()> + Send + Sync>>;
+
+/// Like [`sleep`], but also works on a runtime without timers. As with the timeout of a call, the
+/// runtime of `node` keeps the time, and the wait ends early if that runtime shuts down.
+#[must_use]
+pub fn delay(node: Option<&LocalNode>, duration: Duration) -> Delay {
+    let is_own = |node: &LocalNode| {
+        Handle::try_current().is_ok_and(|own| own.id() == node.runtime().id() || is_clock_paused())
+    };
+    let Some(node) = node.filter(|node| !is_own(node)) else {
+        return Box::pin(time::sleep(duration));
+    };
+
+    // A timer of another runtime would panic if it were polled after that runtime has shut down.
+    let (mut running, ended) = oneshot::channel::<()>();
+    task::spawn_on(node.runtime(), async move {
+        let _elapsed_or_cancelled = time::timeout(duration, running.closed()).await;
+    });
+    Box::pin(async {
+        // A loop of retries must not spin within one poll once each delay ends at once.
+        let_others_run().await;
+        let _dropped = ended.await;
+    })
+}
 
 /// Like tokio's `sleep`. Without a runtime, it uses that of the current node.
 pub fn sleep(duration: Duration) -> Sleep {

@@ -9,8 +9,7 @@ use super::claim::Claims;
 use super::congestion::Congestion;
 use super::overload::Behind;
 use super::pool_worker::PoolWorker;
-use super::senders::Senders;
-use super::shared::{Header, ROOM_WANTED};
+use super::shared::Header;
 use super::{AnyMailbox, Exit, Info};
 use crate::call::{ReplyTo, SkipReason, SkippedCalls};
 use crate::exit::ExitReason;
@@ -44,7 +43,7 @@ pub(crate) const LEASED: u8 = 64;
 pub(crate) const MARKED: u8 = 128;
 
 /// Wakes all contained wakers when it is dropped.
-pub(super) struct Wakers(Vec<Waker>);
+pub(super) struct Wakers(pub(super) Vec<Waker>);
 
 impl Drop for Wakers {
     fn drop(&mut self) {
@@ -99,7 +98,6 @@ pub(super) struct MailboxExtras {
     /// Items that bypass the queue, such as requests for the state of the process.
     urgent: VecDeque<Info>,
     /// The senders that wait for room.
-    pub(super) senders: Senders,
     pub(super) claims: Claims,
     pub(super) pool_worker: PoolWorker,
     /// Number of messages that were dropped because the mailbox was full.
@@ -152,14 +150,12 @@ impl Observers {
 }
 
 impl MailboxExtras {
-    /// Takes the wakers of the first `room` waiting senders. If all of them are to be woken, so is
-    /// a pool that waits for the process to become idle.
-    pub(super) fn take_senders(&mut self, room: usize) -> Wakers {
-        let mut wakers = self.senders.take(room);
-        if room == usize::MAX {
-            wakers.extend(self.pool_worker.watcher.take());
-        }
-        Wakers(wakers)
+    /// Takes the wakers of all waiting senders, and of a pool that waits for the process to become
+    /// idle.
+    fn take_waiting(&mut self) -> Wakers {
+        let mut wakers = self.claims.wake(usize::MAX);
+        wakers.0.extend(self.pool_worker.watcher.take());
+        wakers
     }
 }
 
@@ -215,7 +211,7 @@ impl Control {
     pub(super) fn has_waiting_senders(&self) -> bool {
         self.extras
             .as_ref()
-            .is_some_and(|extras| !extras.senders.is_empty() || extras.pool_worker.is_watched)
+            .is_some_and(|extras| extras.claims.is_room_wanted || extras.pool_worker.is_watched)
     }
 
     /// Removes the waiting senders, and the requests for the state of the process. The caller must
@@ -223,7 +219,7 @@ impl Control {
     pub(super) fn close(&mut self) -> impl Sized + use<> {
         let extras = self.extras.as_mut().map(|extras| {
             let urgent = std::mem::take(&mut extras.urgent);
-            (extras.take_senders(usize::MAX), urgent)
+            (extras.take_waiting(), urgent)
         });
         (extras, self.receiver.take())
     }
@@ -288,19 +284,6 @@ impl AnyMailbox<'_> {
             return None;
         }
         self.with_control(|control, _| control.exit.take())
-    }
-
-    pub(super) fn forget_sender(&self, sender: &Waker) {
-        let mut locked = self.locked.lock();
-        if !locked.state.has_waiting_senders() {
-            return;
-        }
-        let _dropped_after_the_lock = locked.state.extras().senders.remove(sender);
-        if !locked.state.has_waiting_senders() {
-            let pressure = &self.header.pressure;
-            pressure.fetch_and(!ROOM_WANTED, Ordering::Relaxed);
-        }
-        drop(locked);
     }
 
     /// Records that the process was started with a link to `parent`, a process of another node.

@@ -2,7 +2,8 @@
 //!
 //! The queue and the exit request are protected by one lock; the waker of the task is kept
 //! outside of that lock. `push.rs` is the senders' side. `take.rs` is the receiver's side, which
-//! takes all queued messages at once. `control.rs` contains the requests that bypass the queue.
+//! takes all queued messages at once. `claim.rs` and `senders.rs` give room to the senders that wait
+//! for it, in their order. `control.rs` contains the requests that bypass the queue.
 //! `overload.rs` refuses the calls that a server can't answer in time, by the rules in `lag.rs`.
 //! `line.rs` has the rules for the calls that wait for room on another node.
 //! Messages for handlers keep their order, but a request to end the process overtakes them.

@@ -107,12 +107,14 @@ fn patient_sender(mailbox: &Shared, mark: &Arc<()>, number: usize) -> thread::Jo
     spawn(move || {
         let (task, waker) = task();
         let mut message = (mark, number);
+        let mut claim = None;
         loop {
-            match mailbox.poll_push(message, &Context::from_waker(&waker)) {
+            match mailbox.push_in_turn(message, claim.as_ref()) {
                 Ok(()) => return true,
                 Err(PushError::Closed(_)) => return false,
                 Err(PushError::Full(back)) => message = back,
             }
+            mailbox.as_any().wait_for_room(&mut claim, &waker, None);
             task.0.wait();
         }
     })
@@ -236,6 +238,25 @@ fn loom_room_wakes_each_of_two_senders_that_wait_for_it() {
         }
         assert_eq!(sum, 3);
         assert!(waiting.map(|waiting| waiting.join().unwrap()) == [true; 2]);
+    });
+}
+
+#[test]
+fn loom_a_cancelled_sender_passes_its_place_to_the_next() {
+    bounded(3, || {
+        let (mailbox, mark) = mailbox(1);
+        let mut reader = Reader::new(&mailbox);
+        mailbox.push((Arc::clone(&mark), 0)).unwrap();
+        let mut claim = None;
+        let first = mailbox.as_any();
+        first.wait_for_room(&mut claim, Waker::noop(), None);
+        let waiting = patient_sender(&mailbox, &mark, 1);
+        let cancelling = spawn(move || drop(claim));
+        for number in 0..2 {
+            assert_eq!(reader.next().map(|message| message.1), Some(number));
+        }
+        assert!(waiting.join().unwrap());
+        cancelling.join().unwrap();
     });
 }
 

@@ -192,7 +192,7 @@ impl<'a> Overload<'a> {
     /// Returns the number of messages that wait in the mailbox, or for room in it.
     fn waiting(&self, locked: &Locked<dyn AnyItems + '_>) -> usize {
         let extras = locked.state.existing_extras();
-        let senders = extras.map_or(0, |extras| extras.senders.len());
+        let senders = extras.map_or(0, |extras| extras.claims.asleep());
         self.mailbox.header.waiting(locked.items.len()) + senders
     }
 }

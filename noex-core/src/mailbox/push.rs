@@ -1,14 +1,16 @@
 //! The senders' side of a mailbox.
 
 use std::sync::Arc;
-use std::task::{Context, Waker};
+use std::task::Waker;
 
 use bytes::Bytes;
 
 use super::incoming::ItemRef;
 use super::items::{AnyItems, Items};
-use super::shared::{Guard, Header, ROOM_WANTED, STOP_QUEUED, Shared, State, saturating_u32};
-use super::{AnyMailbox, CAPACITY_DEFAULT, Incoming, Info, Mailbox, Overflow, PushError};
+use super::shared::{Guard, Header, STOP_QUEUED, Shared, State, saturating_u32};
+use super::{
+    AnyMailbox, CAPACITY_DEFAULT, Incoming, Info, Mailbox, Overflow, PushError, RoomClaim,
+};
 use crate::call::Inbound;
 use crate::id::Creation;
 use crate::process::{discard, drop_contained, wake};
@@ -23,8 +25,8 @@ const WAKE_UP_DISTANCE: usize = 64;
 #[derive(Clone, Copy)]
 enum IfFull<'a> {
     Fail,
-    /// Fails, and is woken when there is room again.
-    Wait(&'a Waker),
+    /// Fails, and waits for its turn. It has a claim if it has waited before.
+    Wait(Option<&'a RoomClaim>),
     Exceed,
 }
 
@@ -62,13 +64,14 @@ impl<M> Mailbox<M> {
         }
     }
 
-    /// Like [`push`](Self::push), but if the mailbox refuses the message, wakes the task of `cx`
-    /// when there is room again.
-    ///
-    /// # Errors
-    /// Returns the message in a [`PushError`] if the mailbox refused it or the process has exited.
-    pub fn poll_push(&self, message: M, cx: &Context<'_>) -> Result<(), PushError<M>> {
-        self.push_locked(self.locked.lock(), message, IfFull::Wait(cx.waker()))
+    /// Like [`push`](Self::push), for a sender that can wait. It leaves room for the senders that
+    /// have waited longer.
+    pub(crate) fn push_in_turn(
+        &self,
+        message: M,
+        claim: Option<&RoomClaim>,
+    ) -> Result<(), PushError<M>> {
+        self.push_locked(self.locked.lock(), message, IfFull::Wait(claim))
     }
 
     /// Like [`push`](Self::push), but exceeds the capacity instead of refusing the message.
@@ -247,7 +250,7 @@ impl AnyMailbox<'_> {
         let mut locked = self.locked.lock();
         locked.state.sealed = true;
         let queued = locked.items.len();
-        self.wake_senders(locked, usize::MAX);
+        self.wake_senders(locked, queued);
         queued
     }
 }
@@ -287,61 +290,75 @@ impl Header {
     #[inline]
     fn admit(&self, state: &mut State, queued: usize, if_full: IfFull<'_>) -> Admission {
         if state.sealed {
-            Admission::Closed
-        } else if self.has_room(queued + self.places_to_leave(state, if_full)) {
+            return Admission::Closed;
+        }
+        let to_leave = match if_full {
+            IfFull::Fail => self.claimed_places(state),
+            IfFull::Wait(claim) => self.senders_ahead(state, claim),
+            IfFull::Exceed => 0,
+        };
+        if self.has_room(queued + to_leave) {
             Admission::Queued
         } else {
-            self.admit_to_full(state, queued, if_full)
-        }
-    }
-
-    #[inline]
-    fn places_to_leave(&self, state: &State, if_full: IfFull<'_>) -> usize {
-        match if_full {
-            IfFull::Fail => self.claimed_places(state),
-            IfFull::Wait(_) | IfFull::Exceed => 0,
+            self.admit_to_full(state, queued, to_leave, if_full)
         }
     }
 
     #[cold]
-    fn admit_to_full(&self, state: &mut State, queued: usize, if_full: IfFull<'_>) -> Admission {
+    fn admit_to_full(
+        &self,
+        state: &mut State,
+        queued: usize,
+        to_leave: usize,
+        if_full: IfFull<'_>,
+    ) -> Admission {
         if state.overflow == Overflow::DropOldest {
             state.extras().dropped += 1;
             return Admission::Displacing;
         }
-        if self.has_room_for_start(state, queued) || self.take_overdraft(state, queued, if_full) {
+        if self.has_room_for_start(state, queued) || self.take_overdraft(state, queued, to_leave) {
             return Admission::Queued;
         }
         match if_full {
-            IfFull::Fail => Admission::Full,
-            IfFull::Wait(sender) => {
-                state.extras().senders.add(sender);
-                self.pressure.fetch_or(ROOM_WANTED, Ordering::Relaxed);
-                Admission::Full
-            }
+            IfFull::Fail | IfFull::Wait(_) => Admission::Full,
             IfFull::Exceed => Admission::Queued,
         }
+    }
+
+    /// Returns how many local messages the mailbox accepts if `queued` items are in the queue.
+    pub(super) fn free_places(&self, state: &State, queued: usize) -> usize {
+        let room = (self.capacity as usize).saturating_sub(self.waiting(queued));
+        room.max(self.overdraft_left(state))
     }
 
     /// Returns `true` if a local message may exceed the capacity. Other nodes can keep a mailbox
     /// full, because messages with credit are always accepted. So that local senders are not
     /// starved, they may then queue up to `capacity` extra messages. This overdraft is renewed once
     /// the receiver has handled the messages that were queued when it began.
-    fn take_overdraft(&self, state: &mut State, queued: usize, if_full: IfFull<'_>) -> bool {
-        if self.encoded_bytes.load(Ordering::Relaxed) == 0 {
+    fn take_overdraft(&self, state: &mut State, queued: usize, to_leave: usize) -> bool {
+        if self.overdraft_left(state) <= to_leave {
             return false;
         }
         let handled = self.handled(state);
         let waiting = self.waiting(queued) as u64;
-        let limit = self.capacity as usize - self.places_to_leave(state, if_full);
         let (until, count) = &mut state.extras().overdraft;
         if handled >= *until {
             *until = handled + waiting;
             *count = 0;
         }
-        let is_allowed = (*count as usize) < limit;
-        *count += u32::from(is_allowed);
-        is_allowed
+        *count += 1;
+        true
+    }
+
+    fn overdraft_left(&self, state: &State) -> usize {
+        if self.encoded_bytes.load(Ordering::Relaxed) == 0 {
+            return 0;
+        }
+        let used = match state.existing_extras().map(|extras| extras.overdraft) {
+            Some((until, count)) if self.handled(state) < until => count,
+            Some(_) | None => 0,
+        };
+        (self.capacity - used) as usize
     }
 
     /// Tells the node that has sent `message` the capacity, unless that is the default.

@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::num::NonZeroUsize;
-use std::task::Waker;
 
 use super::claim::RoomClaim;
 use super::items::Items;
@@ -155,11 +154,13 @@ impl<M> Mailbox<M> {
         self.as_any().is_last_place_claimed()
     }
 
-    /// Forgets a sender that no longer waits for room. If other senders share its waker, the caller
-    /// must wake it, so that they wait again.
+    /// Returns `true` if all room belongs to senders that wait for it, so that a new sender which
+    /// can wait has to queue behind them.
     #[doc(hidden)]
-    pub fn forget_sender(&self, sender: &Waker) {
-        self.as_any().forget_sender(sender);
+    #[must_use]
+    #[inline]
+    pub fn is_turn_of_others(&self) -> bool {
+        self.header.may_be_claimed() && self.as_any().is_turn_of_others()
     }
 
     #[inline]

@@ -1,56 +1,145 @@
-//! Pure: `Senders`, the tasks that wait for room in a mailbox.
+//! Pure: `Senders`, the order in which the senders that wait for room in a mailbox get it.
+//!
+//! ```text
+//! asleep ──► woken ──► queues its message, or is cancelled
+//!    ▲         ├─────► skipped, because it does not come; it may take any room later
+//!    └─────────┘ finds no room, and keeps its number
+//! ```
 
-use std::collections::VecDeque;
 use std::task::Waker;
 
-use crate::sorted::SortedSet;
+use crate::sorted::SortedMap;
 
-/// The wakers of the waiting senders, the oldest first.
+/// Identifies a sender. The lowest number has waited longest.
+pub(super) type Number = u64;
+
+/// The senders that wait for room in one mailbox. Each woken sender has one free place reserved.
 #[derive(Debug, Default)]
 pub(super) struct Senders {
-    wakers: VecDeque<Waker>,
-    /// The data addresses of the wakers. An overloaded server can have tens of thousands of senders,
-    /// and a new one must not be compared with each of them.
-    addresses: SortedSet<usize>,
+    next: Number,
+    asleep: SortedMap<Number, Waker>,
+    /// The value is `true` if the sender was already woken at the last check.
+    woken: SortedMap<Number, bool>,
 }
 
 impl Senders {
-    /// Adds a sender, unless it already waits.
-    pub(super) fn add(&mut self, sender: &Waker) {
-        if self.position(sender).is_none() {
-            self.addresses.insert(sender.data().addr());
-            self.wakers.push_back(sender.clone());
+    pub(super) const fn next_number(&mut self) -> Number {
+        self.next += 1;
+        self.next
+    }
+
+    /// Makes a sender wait for its turn. Returns its previous waker.
+    pub(super) fn sleep(&mut self, sender: Number, waker: Waker) -> Option<Waker> {
+        self.woken.remove(&sender);
+        self.asleep.insert(sender, waker)
+    }
+
+    /// Records that a sender tries to queue its message, which ends its reservation. Returns the
+    /// number of free places that it must leave to others.
+    pub(super) fn take_turn(&mut self, sender: Number) -> usize {
+        if self.asleep.contains_key(&sender) {
+            return self.len() - 1;
         }
+        self.woken.remove(&sender);
+        0
     }
 
-    /// Removes a sender. The search is short for one that has timed out, because it is the oldest.
-    pub(super) fn remove(&mut self, sender: &Waker) -> Option<Waker> {
-        let index = self.position(sender)?;
-        self.addresses.remove(&sender.data().addr());
-        self.wakers.remove(index)
+    /// Removes a sender. Returns its own waker, and that of the sender which inherits its place.
+    pub(super) fn leave(&mut self, sender: Number) -> (Option<Waker>, Vec<Waker>) {
+        let reserved = self.woken.len();
+        self.woken.remove(&sender);
+        (self.asleep.remove(&sender), self.wake(reserved))
     }
 
-    /// Removes the first `count` senders.
-    pub(super) fn take(&mut self, count: usize) -> Vec<Waker> {
-        let taken = Vec::from_iter(self.wakers.drain(..count.min(self.wakers.len())));
-        for waker in &taken {
-            self.addresses.remove(&waker.data().addr());
+    /// Returns the senders to wake if the mailbox has this many `free` places.
+    pub(super) fn wake(&mut self, free: usize) -> Vec<Waker> {
+        let mut wakers = Vec::new();
+        while self.woken.len() < free
+            && let Some((sender, waker)) = self.asleep.pop_first()
+        {
+            self.woken.insert(sender, false);
+            wakers.push(waker);
         }
-        taken
+        wakers
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.wakers.len()
+    /// Skips the senders that have not come since the previous check, and returns those to wake
+    /// instead. These are twice as many, so that a long run of such senders takes few checks.
+    pub(super) fn skip_absent(&mut self) -> Vec<Waker> {
+        let reserved = self.woken.len();
+        self.woken
+            .retain(|_, was_woken| !std::mem::replace(was_woken, true));
+        let skipped = reserved - self.woken.len();
+        self.wake(reserved + skipped)
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.wakers.is_empty()
+    /// Whether a sender that is woken but never comes would block others.
+    pub(super) const fn can_stall(&self) -> bool {
+        !self.woken.is_empty() && !self.asleep.is_empty()
     }
 
-    fn position(&self, sender: &Waker) -> Option<usize> {
-        if !self.addresses.contains(&sender.data().addr()) {
-            return None;
+    pub(super) const fn asleep(&self) -> usize {
+        self.asleep.len()
+    }
+
+    pub(super) const fn len(&self) -> usize {
+        self.asleep.len() + self.woken.len()
+    }
+}
+
+#[cfg(all(test, not(noex_loom)))]
+mod tests {
+    use super::*;
+
+    fn senders(count: usize) -> Senders {
+        let mut senders = Senders::default();
+        for _ in 0..count {
+            let sender = senders.next_number();
+            senders.sleep(sender, Waker::noop().clone());
         }
-        self.wakers.iter().position(|waker| waker.will_wake(sender))
+        senders
+    }
+
+    fn woken(senders: &Senders) -> Vec<Number> {
+        senders.woken.keys().copied().collect()
+    }
+
+    #[test]
+    fn each_free_place_wakes_one_sender_once() {
+        let mut senders = senders(5);
+        assert_eq!(senders.wake(2).len(), 2);
+        assert_eq!(senders.wake(2).len(), 0);
+        assert_eq!(woken(&senders), [1, 2]);
+        assert_eq!(senders.take_turn(2), 0);
+        assert_eq!(senders.take_turn(3), 3);
+    }
+
+    #[test]
+    fn a_sender_that_finds_no_room_stays_the_first() {
+        let mut senders = senders(3);
+        senders.wake(1);
+        senders.take_turn(1);
+        senders.sleep(1, Waker::noop().clone());
+        senders.wake(1);
+        assert_eq!(woken(&senders), [1]);
+    }
+
+    #[test]
+    fn only_a_woken_sender_passes_a_place_on_when_it_leaves() {
+        let mut senders = senders(4);
+        senders.wake(1);
+        assert_eq!(senders.leave(2).1.len(), 0);
+        assert_eq!(senders.leave(1).1.len(), 1);
+        assert_eq!(woken(&senders), [3]);
+    }
+
+    #[test]
+    fn a_sender_is_skipped_at_the_second_check_and_may_still_take_any_room() {
+        let mut senders = senders(4);
+        senders.wake(1);
+        assert_eq!(senders.skip_absent().len(), 0);
+        assert_eq!(senders.skip_absent().len(), 2);
+        assert_eq!(woken(&senders), [2, 3]);
+        assert_eq!(senders.take_turn(1), 0);
     }
 }

@@ -51,8 +51,8 @@ impl<M> Mailbox<M> {
         if state.has_waiting_senders() {
             // Wake the waiting senders here, because `update_batch_len` checks for them without the
             // lock and can miss one.
-            let room = (header.capacity as usize).saturating_sub(left);
-            self.shared().wake_senders(locked, room);
+            let queued = items.len();
+            self.shared().wake_senders(locked, queued);
         } else if left == 0 && items.first.is_none() {
             // Setting `wake_on_push` lets the next poll skip the lock. Don't set it if that poll
             // has to free a large buffer.
@@ -102,7 +102,7 @@ impl<M> Mailbox<M> {
     #[must_use]
     pub fn waiting_senders(&self) -> usize {
         match self.locked.lock().state.existing_extras() {
-            Some(extras) => extras.senders.len(),
+            Some(extras) => extras.claims.asleep(),
             None => 0,
         }
     }
@@ -154,9 +154,7 @@ impl<M> Mailbox<M> {
         self.header.sleep(&mut locked.state, batch.len(), cx);
         locked.items.rest.shrink_above(KEPT_MAX);
         batch.shrink_above(KEPT_MAX);
-        // Wake all senders: if only one was woken, and it was cancelled, the others would keep
-        // waiting.
-        self.shared().wake_senders(locked, usize::MAX);
+        self.shared().wake_senders(locked, 0);
     }
 
     /// The part of [`take_first`](Self::take_first) that is the same for all of its callers.
@@ -180,7 +178,7 @@ impl<M> Batch<M> {
 }
 
 impl AnyMailbox<'_> {
-    /// Records that `left` items remain in the batch, and wakes a sender that waits for room.
+    /// Records that `left` items remain in the batch, and wakes the senders that have room now.
     #[inline]
     pub(crate) fn update_batch_len(&self, left: usize) {
         let header = &self.header;
@@ -200,7 +198,7 @@ impl AnyMailbox<'_> {
             header.wake_on_push.store(false, Ordering::Relaxed);
         }
         if pressure & ROOM_WANTED != 0 {
-            self.wake_one_sender();
+            self.wake_senders_of_batch();
         }
     }
 
@@ -210,26 +208,24 @@ impl AnyMailbox<'_> {
         // The items that a stopping receiver has taken all at once were never counted.
         let taken = header.taken.load(Ordering::Relaxed) as usize;
         header.publish_batch_len(held.min(taken));
-        let room = match header.waiting(locked.items.len()) {
-            // A woken sender may have been cancelled, and no later release would wake the others.
-            0 => usize::MAX,
-            waiting => (header.capacity as usize).saturating_sub(waiting),
-        };
-        self.wake_senders(locked, room);
+        let queued = locked.items.len();
+        self.wake_senders(locked, queued);
     }
 
     #[cold]
-    fn wake_one_sender(&self) {
-        self.wake_senders(self.locked.lock(), 1);
+    fn wake_senders_of_batch(&self) {
+        let locked = self.locked.lock();
+        let queued = locked.items.len();
+        self.wake_senders(locked, queued);
     }
 }
 
 impl<Q: ?Sized> Shared<'_, Q> {
-    /// Wakes the first `room` of the waiting senders, after releasing the lock.
+    /// Releases the lock, and wakes the senders that have room if `queued` items are in the queue.
     #[inline]
-    pub(super) fn wake_senders(&self, mut locked: Guard<'_, Q>, room: usize) {
+    pub(super) fn wake_senders(&self, mut locked: Guard<'_, Q>, queued: usize) {
         if locked.state.has_waiting_senders() {
-            let _woken_when_dropped = self.header.take_senders(&mut locked.state, room);
+            let _woken_when_dropped = self.header.take_senders(&mut locked.state, queued);
             drop(locked);
         }
     }
@@ -289,12 +285,22 @@ impl Header {
     }
 
     #[cold]
-    fn take_senders(&self, state: &mut State, room: usize) -> Wakers {
-        let senders = state.extras().take_senders(room);
-        if state.extras().senders.is_empty() {
+    fn take_senders(&self, state: &mut State, queued: usize) -> Wakers {
+        let is_sealed = state.sealed;
+        let free = if is_sealed {
+            usize::MAX
+        } else {
+            self.free_places(state, queued)
+        };
+        let extras = state.extras();
+        let mut wakers = extras.claims.wake(free);
+        if !extras.claims.is_room_wanted {
             self.pressure.fetch_and(!ROOM_WANTED, Ordering::Relaxed);
         }
-        senders
+        if is_sealed || self.wake_on_push.load(Ordering::Relaxed) {
+            wakers.0.extend(extras.pool_worker.watcher.take());
+        }
+        wakers
     }
 
     /// Refuses all further items. The caller must drop the result after releasing the lock.

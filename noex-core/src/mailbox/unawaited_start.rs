@@ -5,7 +5,7 @@
 use std::task::{Context, Poll};
 
 use super::shared::{Header, UNAWAITED};
-use super::{AnyMailbox, Mailbox};
+use super::{AnyMailbox, Mailbox, RoomClaim};
 use crate::call::CallError;
 use crate::exit::ExitReason;
 use crate::sync::Ordering;
@@ -14,8 +14,8 @@ impl<M> Mailbox<M> {
     /// Returns the error of a call that this mailbox has refused because it is sealed. Waits if a
     /// start is failing, and its reason is not known yet.
     #[doc(hidden)]
-    pub fn poll_refusal(&self, cx: &Context<'_>) -> Poll<CallError> {
-        self.as_any().poll_refusal(cx)
+    pub fn poll_refusal(&self, claim: &mut Option<RoomClaim>, cx: &Context<'_>) -> Poll<CallError> {
+        self.as_any().poll_refusal(claim, cx)
     }
 }
 
@@ -33,7 +33,7 @@ impl AnyMailbox<'_> {
         pressure.fetch_and(!UNAWAITED, Ordering::Relaxed);
     }
 
-    fn poll_refusal(&self, cx: &Context<'_>) -> Poll<CallError> {
+    fn poll_refusal(&self, claim: &mut Option<RoomClaim>, cx: &Context<'_>) -> Poll<CallError> {
         let mut locked = self.locked.lock();
         let state = &mut locked.state;
         if !self.header.is_unawaited() || state.received > 0 {
@@ -51,7 +51,8 @@ impl AnyMailbox<'_> {
             return Poll::Ready(CallError::Exited(reason.clone()));
         }
         // The reason is recorded before the mailbox is closed, which wakes the senders.
-        extras.senders.add(cx.waker());
+        let _dropped_after_the_lock = self.header.add_sender(state, claim, cx.waker(), None);
+        drop(locked);
         Poll::Pending
     }
 }

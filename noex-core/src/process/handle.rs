@@ -3,6 +3,7 @@
 use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
+use std::task::Context;
 use std::task::Waker;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use crate::call::{CallEdge, ReplyFuture, ReplyTo, Wait};
 use crate::exit::ExitReason;
 use crate::id::{EncodedKey, Pid};
 use crate::inspect::{MessageKind, Origin};
-use crate::mailbox::{AnyMailbox, Info, Mailbox, Overload};
+use crate::mailbox::{AnyMailbox, Info, Mailbox, Overload, PushError, RoomClaim};
 use crate::node::{Ended, LocalNode};
 
 /// A process that receives messages of type `M`. Holds its pid, mailbox, links and monitors.
@@ -154,6 +155,29 @@ impl<M: Send + 'static> Process<M> {
 
     pub(crate) const fn as_any(&self) -> &dyn AnyProcess {
         self
+    }
+
+    /// Queues a message after those of the senders that have waited longer. If there is no room for
+    /// it, sets `claim`, and wakes the task of `cx` at its turn. Dropping the claim ends the wait.
+    ///
+    /// # Errors
+    /// Returns the message if it has to wait, or the process has exited.
+    #[doc(hidden)]
+    pub fn poll_push(
+        &self,
+        message: M,
+        claim: &mut Option<RoomClaim>,
+        cx: &Context<'_>,
+    ) -> Result<(), PushError<M>> {
+        let mailbox = self.mailbox();
+        let pushed = mailbox.push_in_turn(message, claim.as_ref());
+        if matches!(pushed, Err(PushError::Full(_))) {
+            let node = Some(self.node());
+            mailbox.as_any().wait_for_room(claim, cx.waker(), node);
+        } else {
+            *claim = None;
+        }
+        pushed
     }
 }
 

@@ -27,7 +27,7 @@ impl Wake for Count {
 }
 
 #[tokio::test]
-async fn senders_that_gave_up_do_not_use_up_the_wake_ups_of_others() {
+async fn senders_that_are_not_polled_do_not_use_up_the_wake_ups_of_others() {
     let node = LocalNode::start(id(1));
     let (go, gone) = oneshot::channel::<()>();
     let process = node.spawn(
@@ -43,9 +43,10 @@ async fn senders_that_gave_up_do_not_use_up_the_wake_ups_of_others() {
     );
     process.mailbox().push(0_u32).unwrap();
     let wakes: Vec<Arc<Count>> = (0..5).map(|_| Arc::default()).collect();
-    for wake in &wakes {
+    let mut claims: [_; 5] = Default::default();
+    for (wake, claim) in wakes.iter().zip(&mut claims) {
         let waker = Waker::from(Arc::clone(wake));
-        let pushed = process.mailbox().poll_push(1, &Context::from_waker(&waker));
+        let pushed = process.poll_push(1, claim, &Context::from_waker(&waker));
         assert!(matches!(pushed, Err(PushError::Full(1))));
     }
     go.send(()).unwrap();
@@ -71,8 +72,9 @@ async fn the_last_free_place_is_kept_for_senders_that_wait_until_each_claim_is_d
     assert!(matches!(mailbox.push(2), Err(PushError::Full(2))));
     assert!(matches!(mailbox.push_with(|| 2), Err(PushError::Full(2))));
     let cx = Context::from_waker(Waker::noop());
-    mailbox.poll_push(3, &cx).unwrap();
-    assert!(matches!(mailbox.poll_push(4, &cx), Err(PushError::Full(4))));
+    process.poll_push(3, &mut None, &cx).unwrap();
+    let refused = process.poll_push(4, &mut None, &cx);
+    assert!(matches!(refused, Err(PushError::Full(4))));
 
     let process = spawn();
     drop(process.mailbox().claim_room());

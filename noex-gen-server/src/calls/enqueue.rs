@@ -24,7 +24,7 @@ pub(super) fn send<S: GenServer>(
         return send_routed(to, parts, exchange);
     };
     let (call, guard) = build::<S>(parts, exchange, CallEdge::to(process), process.node());
-    match push(process, call, guard) {
+    match push(process, call, guard, false) {
         None => Ok(None),
         Some(refused) => send_refused(to, process, refused, exchange.options.timeout()),
     }
@@ -106,7 +106,7 @@ fn deliver<S: GenServer>(
         match address {
             Address::Local(process) => {
                 guard.note_receiver(&process);
-                let Some(refused) = push(&process, call, guard) else {
+                let Some(refused) = push(&process, call, guard, false) else {
                     return Ok(());
                 };
                 (call, _) = into_call(refused);
@@ -159,7 +159,7 @@ fn next_address<S: GenServer>(
     }
     match process
         .mailbox()
-        .poll_refusal(&Context::from_waker(Waker::noop()))
+        .poll_refusal(&mut None, &Context::from_waker(Waker::noop()))
     {
         Poll::Ready(error) => Err(error),
         Poll::Pending => Err(CallError::NoProcess),

@@ -86,7 +86,7 @@ where
                 return Err(CallError::CallingSelf);
             }
             let (call, guard) = self.build(exchange, edge, process.node(), caller);
-            push(process, call, guard)
+            push(process, call, guard, true)
         };
         if let Some(request) = refused {
             exchange.keep_unqueued(Unqueued::boxed(Arc::clone(process), request), &self.to);

@@ -2,7 +2,7 @@
 
 use std::any::Any;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll};
 
 use noex_core::call::{CallGuard, CallKind};
 use noex_core::mailbox::{PushError, RoomClaim};
@@ -20,9 +20,7 @@ pub(crate) struct Unqueued<S: GenServer> {
     request: Mutex<Option<Request<S>>>,
     /// Whether the request goes to the successor of the process, if its mailbox is kept.
     follows_name: bool,
-    /// The waker that the mailbox has while the request waits for room.
-    waker: Option<Waker>,
-    /// Stays while the call is woken, when the mailbox no longer has its waker.
+    /// Set while the request waits for room.
     claim: Option<RoomClaim>,
 }
 
@@ -49,7 +47,6 @@ impl<S: GenServer> Unqueued<S> {
             process,
             request,
             follows_name: false,
-            waker: None,
             claim: None,
         })
     }
@@ -69,16 +66,12 @@ impl<S: GenServer> Unqueued<S> {
 impl<S: GenServer> AnyUnqueued for Unqueued<S> {
     fn poll_queued(&mut self, cx: &Context<'_>) -> Poll<Result<(), CallError>> {
         let request = Self::take(self);
-        self.waker = None;
-        let claim = self.claim.take();
-        let (request, outcome) = match self.process.mailbox().poll_push(request, cx) {
+        let process = &self.process;
+        let claim = &mut self.claim;
+        let (request, outcome) = match process.poll_push(request, claim, cx) {
             Ok(()) => return Poll::Ready(Ok(())),
-            Err(PushError::Full(request)) => {
-                self.waker = Some(cx.waker().clone());
-                self.claim = claim.or_else(|| Some(self.process.mailbox().claim_room()));
-                (request, Poll::Pending)
-            }
-            Err(PushError::Closed(request)) => match self.process.mailbox().poll_refusal(cx) {
+            Err(PushError::Full(request)) => (request, Poll::Pending),
+            Err(PushError::Closed(request)) => match process.mailbox().poll_refusal(claim, cx) {
                 Poll::Ready(error) => (request, Poll::Ready(Err(error))),
                 Poll::Pending => (request, Poll::Pending),
             },
@@ -108,24 +101,14 @@ impl<S: GenServer> AnyUnqueued for Unqueued<S> {
     }
 }
 
-/// Under overload, calls give up faster than the server makes room. Their wakers would pile up, and
-/// be woken instead of the calls that still wait.
-impl<S: GenServer> Drop for Unqueued<S> {
-    fn drop(&mut self) {
-        if let Some(waker) = &self.waker {
-            self.process.mailbox().forget_sender(waker);
-            waker.wake_by_ref();
-        }
-    }
-}
-
 /// Queues a call for a process of this node, or fails it if the server is overloaded. Returns the
-/// request if the mailbox is full or closed.
+/// request if the mailbox is full or closed. A call that `can_wait` overtakes no waiting sender.
 #[cfg_attr(not(debug_assertions), inline(always))]
 pub(crate) fn push<S: GenServer>(
     process: &Process<Request<S>>,
     call: S::Call,
     guard: CallGuard,
+    can_wait: bool,
 ) -> Option<Request<S>> {
     let overload = process.overload();
     if overload.is_behind()
@@ -137,6 +120,9 @@ pub(crate) fn push<S: GenServer>(
     }
 
     let mailbox = process.mailbox();
+    if can_wait && mailbox.is_turn_of_others() {
+        return Some(Request::call(call, guard, TraceContext::current()));
+    }
     let pushed = match TraceContext::current() {
         None => mailbox.push_with(|| Request::Call(call, guard)),
         trace => Request::call(call, guard, trace).push_traced(mailbox),

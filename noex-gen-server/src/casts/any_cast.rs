@@ -1,13 +1,12 @@
 //! `AnyCast`: a cast and its address, for code that does not know the type of its server.
 
+use std::any::type_name;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll};
 
 use noex_core::mailbox::{PushError, RoomClaim};
 use noex_core::process::Process;
-use noex_core::{
-    CallError, Creation, Encoded, LocalNode, Target, TraceContext, codec, server_name,
-};
+use noex_core::{CallError, Creation, Encoded, LocalNode, Target, TraceContext, codec};
 
 use super::Queueing;
 use crate::calls::any_dest::{AnyDest, Erased};
@@ -102,8 +101,8 @@ pub(crate) enum Place {
 pub(crate) enum Push<'a, 'b> {
     /// The message is refused.
     Now,
-    /// The message is refused, and this task is woken when there is room.
-    OrWake(&'a Context<'b>),
+    /// The message is refused, and this task is woken at the turn of its claim.
+    OrWait(&'a mut Option<RoomClaim>, &'a Context<'b>),
     /// The message is queued all the same.
     Accepted,
 }
@@ -116,7 +115,6 @@ pub(crate) trait AnyProcess {
     fn is_refusing(&self) -> bool;
     fn is_last_place_claimed(&self) -> bool;
     fn claim_room(&self) -> RoomClaim;
-    fn forget_sender(&self, sender: &Waker);
 }
 
 impl<M: Send + 'static> AnyProcess for Process<M> {
@@ -142,10 +140,6 @@ impl<M: Send + 'static> AnyProcess for Process<M> {
 
     fn claim_room(&self) -> RoomClaim {
         self.mailbox().claim_room()
-    }
-
-    fn forget_sender(&self, sender: &Waker) {
-        self.mailbox().forget_sender(sender);
     }
 }
 
@@ -199,13 +193,16 @@ impl<S: GenServer> Outgoing<S> {
     /// Returns `true` if `process` has taken the message at once.
     #[inline]
     pub(super) fn try_push(&mut self, process: &Process<Request<S>>) -> bool {
+        if process.mailbox().is_turn_of_others() {
+            return false;
+        }
         let pushed = push_request(process, self.take());
         self.keep_refused(pushed).is_ok()
     }
 
     /// Returns the message to its sender.
     pub(super) fn refused(&mut self, error: CallError) -> CastError<S::Cast> {
-        announce_refused_cast(server_name::<S>, &error);
+        announce_refused_cast(type_name::<S>, &error);
         CastError::of(self.take(), error)
     }
 
@@ -279,7 +276,7 @@ impl<S: GenServer> AnyCast for Addressed<'_, S> {
         let process = self.outgoing.process();
         let pushed = match how {
             Push::Now => push_request(process, message),
-            Push::OrWake(cx) => process.mailbox().poll_push(request_of(message), cx),
+            Push::OrWait(claim, cx) => process.poll_push(request_of(message), claim, cx),
             Push::Accepted => process.mailbox().push_accepted(request_of(message)),
         };
         self.outgoing.keep_refused(pushed)
@@ -328,7 +325,7 @@ impl<S: GenServer> AnyCast for Addressed<'_, S> {
 
     fn durable_names(&self) -> Option<(&'static str, &'static str)> {
         if const { is_durable::<S>() } {
-            return Some((variant_name(self.outgoing.message()), server_name::<S>()));
+            return Some((variant_name(self.outgoing.message()), type_name::<S>()));
         }
         None
     }

@@ -1,14 +1,12 @@
 //! `Queueing`: the steps of a cast that waits for room.
 
-use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use noex_core::flow::Waiting;
 use noex_core::mailbox::{PushError, RoomClaim};
-use noex_core::runtime::{self, sleep};
+use noex_core::runtime::{Delay, delay};
 use noex_core::{CallError, LocalNode, Target, TraceContext, effects};
-use tokio::time::Sleep;
 
 use super::any_cast::Push;
 use super::{AnyCast, Place};
@@ -35,7 +33,7 @@ pub(crate) struct Queueing {
     pub(crate) if_exists: bool,
     pub(super) timeout: Duration,
     /// The timer for `timeout`. Created when the cast first has to wait.
-    deadline: Option<Pin<Box<Sleep>>>,
+    deadline: Option<Delay>,
 }
 
 /// Whether a cast is sent directly, or was held until the state of a durable server was stored. The
@@ -61,7 +59,7 @@ enum Wait {
         can_retry: bool,
     },
     /// The end of the delay before the next attempt.
-    Retry(Pin<Box<Sleep>>),
+    Retry(Delay),
 }
 
 impl Queueing {
@@ -190,7 +188,7 @@ impl Queueing {
         cx: &Context<'_>,
     ) -> Poll<Result<(), CallError>> {
         let how = match self.mode {
-            Mode::Direct => Push::OrWake(cx),
+            Mode::Direct => Push::OrWait(&mut self.claim, cx),
             Mode::HeldCast | Mode::HeldCastWait => Push::Accepted,
         };
         match cast.push(how) {
@@ -208,7 +206,6 @@ impl Queueing {
                 Poll::Ready(Err(CallError::Full))
             }
             Err(PushError::Full(())) => {
-                self.claim = Some(cast.process().claim_room());
                 self.wait = Wait::Room;
                 Poll::Pending
             }
@@ -294,11 +291,12 @@ impl Queueing {
         cx: &mut Context<'_>,
     ) -> Poll<Result<(), CallError>> {
         // A reference to a process also works without a current node.
-        let node = || match self.wait {
-            Wait::Room => Some(cast.process().node().clone()),
-            Wait::Nothing | Wait::Credit { .. } | Wait::Retry(_) => LocalNode::current(),
+        let start = || match self.wait {
+            Wait::Room => delay(Some(cast.process().node()), self.timeout),
+            Wait::Nothing | Wait::Credit { .. } | Wait::Retry(_) => {
+                delay(LocalNode::current().as_ref(), self.timeout)
+            }
         };
-        let start = || Box::pin(runtime::lend(node, || tokio::time::sleep(self.timeout)));
         let deadline = self.deadline.get_or_insert_with(start);
         ready!(deadline.as_mut().poll(cx));
         let has_table = self.is_for_table || cast.to().as_entity().is_some();
@@ -316,19 +314,16 @@ impl Queueing {
                 Ok(())
             }
             Wait::Credit { waiting, .. } if !waiting.withdraw() => Ok(()),
-            Wait::Room => {
-                cast.process().forget_sender(cx.waker());
-                cx.waker().wake_by_ref();
+            Wait::Nothing | Wait::Room | Wait::Credit { .. } | Wait::Retry(_) => {
                 Err(CallError::Full)
             }
-            Wait::Nothing | Wait::Credit { .. } | Wait::Retry(_) => Err(CallError::Full),
         })
     }
 }
 
 impl Wait {
     fn retry() -> Self {
-        Self::Retry(Box::pin(sleep(RETRY_DELAY)))
+        Self::Retry(delay(LocalNode::current().as_ref(), RETRY_DELAY))
     }
 }
 

@@ -1,11 +1,12 @@
 //! Sends a cast that does not wait for room.
 
+use std::any::type_name;
 use std::task::Context;
 
 use noex_core::explorer::IS_BUILT;
-use noex_core::mailbox::PushError;
+use noex_core::mailbox::{PushError, RoomClaim};
 use noex_core::process::Process;
-use noex_core::{CallError, LocalNode, Target, TraceContext, effects, server_name};
+use noex_core::{CallError, LocalNode, Target, TraceContext, effects};
 
 use super::any_cast::{Outgoing, Push, push_request, request_of};
 use super::{AnyCast, Mode, Place, into_cast};
@@ -36,28 +37,30 @@ pub(crate) fn push<S: GenServer>(
         Ok(()) => Ok(()),
         Err(PushError::Full(request)) => {
             S::COUNT_REFUSED_CAST();
-            announce_refused_cast(server_name::<S>, &CallError::Full);
+            announce_refused_cast(type_name::<S>, &CallError::Full);
             Err(CastError::Full(into_cast(request)))
         }
         Err(PushError::Closed(request)) => {
             // The next process of an entity gets the cast.
             if IS_BUILT && process.encoded_key().is_none() {
-                announce_refused_cast(server_name::<S>, &CallError::NoProcess);
+                announce_refused_cast(type_name::<S>, &CallError::NoProcess);
             }
             Err(CastError::NoProcess(into_cast(request)))
         }
     }
 }
 
-/// Like [`push`], for one of several attempts. If the mailbox is full, the task of `cx` is woken
-/// when there is room.
+/// Like [`push`], for one of several attempts of a cast that can wait. With a `cx`, a cast that
+/// finds no room gets a `claim`, and is woken at its turn.
 pub(crate) fn try_push<S: GenServer>(
     process: &Process<Request<S>>,
     message: S::Cast,
+    claim: &mut Option<RoomClaim>,
     cx: Option<&Context<'_>>,
 ) -> Result<(), CastError<S::Cast>> {
     let pushed = match cx {
-        Some(cx) => process.mailbox().poll_push(request_of(message), cx),
+        Some(cx) => process.poll_push(request_of(message), claim, cx),
+        None if process.mailbox().is_turn_of_others() => return Err(CastError::Full(message)),
         None => push_request(process, message),
     };
     match pushed {

@@ -173,7 +173,7 @@ fn deliver<P: Protocol + ?Sized>(
     timeout: Duration,
 ) -> Result<(), CallError> {
     match address {
-        ProtocolAddress::Local(target) => match target.call(call, guard, by)? {
+        ProtocolAddress::Local(target) => match target.call(call, guard, by, false)? {
             Some(mut unqueued) => match unqueued.poll_queued(&Context::from_waker(Waker::noop())) {
                 Poll::Ready(queued) => queued,
                 Poll::Pending => Err(CallError::Full),
@@ -246,7 +246,7 @@ fn push<P: Protocol + ?Sized>(
     }
     let kind = &const { CallType::of_protocol::<P>() };
     let (call, guard) = exchange.build(parts, kind, edge, to.node(), caller);
-    exchange.unqueued = to.call(call, guard, by)?;
+    exchange.unqueued = to.call(call, guard, by, true)?;
     Ok(())
 }
 

@@ -1,9 +1,8 @@
 //! `PoolTarget`: the worker that a pool has chosen for one message.
 
 use std::future::{poll_fn, ready};
-use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use noex_core::call::{CallEdge, CallGuard};
@@ -32,8 +31,6 @@ enum Offer<C> {
     /// The workers are full, and wake the task when they have room.
     Waiting {
         cast: C,
-        /// One for each worker that can make room.
-        claims: Vec<RoomClaim>,
         is_worker_missing: bool,
     },
 }
@@ -51,32 +48,41 @@ impl<P: Protocol + ?Sized> PoolTarget<P> {
         Some(Self { pool, chosen })
     }
 
-    /// Queues `cast` for the first worker that has room.
-    fn offer(&self, mut cast: P::Cast, cx: &Context<'_>) -> Offer<P::Cast> {
+    /// Queues `cast` for the first worker that has room. `claims` has a place for each worker.
+    fn offer(
+        &self,
+        mut cast: P::Cast,
+        claims: &mut Vec<Option<RoomClaim>>,
+        cx: &Context<'_>,
+    ) -> Offer<P::Cast> {
         let mut is_worker_missing = false;
         let mut is_sender_full = false;
-        let mut claims = Vec::new();
-        for name in self.pool.__workers().unwrap_or_default() {
+        let mut can_get_room = false;
+        let workers = self.pool.__workers().unwrap_or_default();
+        claims.resize_with(workers.len(), || None);
+        for (name, claim) in workers.iter().zip(claims) {
             let Some(worker) = find_named::<P>(self.node(), name) else {
                 is_worker_missing = true;
                 continue;
             };
-            let Err(error) = worker.try_cast(cast, Some(cx)) else {
+            let Err(error) = worker.try_cast(cast, claim, Some(cx)) else {
                 return Offer::Finished(Ok(()));
             };
             match error {
                 // While the sender waits, it can't make room in its own mailbox.
-                CastError::Full(_) if worker.edge().is_self_call() => is_sender_full = true,
-                CastError::Full(_) => claims.push(worker.claim_room()),
+                CastError::Full(_) if worker.edge().is_self_call() => {
+                    *claim = None;
+                    is_sender_full = true;
+                }
+                CastError::Full(_) => can_get_room = true,
                 _ => is_worker_missing = true,
             }
             cast = error.into_message();
         }
 
-        if !claims.is_empty() {
+        if can_get_room {
             Offer::Waiting {
                 cast,
-                claims,
                 is_worker_missing,
             }
         } else if is_sender_full {
@@ -92,26 +98,19 @@ impl<P: Protocol + ?Sized> PoolTarget<P> {
         cast: P::Cast,
         timeout: Duration,
     ) -> Result<(), CastError<P::Cast>> {
-        let sleep = |time| runtime::lend(|| Some(self.node().clone()), || tokio::time::sleep(time));
+        let sleep = |time| runtime::delay(Some(self.node()), time);
         let mut unsent = Some(cast);
-        let mut deadline = pin!(sleep(timeout));
-        let mut restart_check = pin!(None);
-        let mut place: Option<Place<'_, P>> = None;
+        let mut deadline = sleep(timeout);
+        let mut restart_check = None;
+        let mut claims = Vec::new();
         poll_fn(|cx| {
-            place.take_if(|place| !place.task.0.will_wake(cx.waker()));
-            let place = place.get_or_insert_with(|| Place::new(&self, cx.waker()));
-            let own = Context::from_waker(&place.waker);
             let cast = unsent.take().expect("the cast is not finished");
-            let (cast, is_worker_missing) = match self.offer(cast, &own) {
+            let (cast, is_worker_missing) = match self.offer(cast, &mut claims, cx) {
                 Offer::Finished(outcome) => return Poll::Ready(outcome),
                 Offer::Waiting {
                     cast,
-                    claims,
                     is_worker_missing,
-                } => {
-                    place.claims = claims;
-                    (cast, is_worker_missing)
-                }
+                } => (cast, is_worker_missing),
             };
             if deadline.as_mut().poll(cx).is_ready() {
                 return Poll::Ready(Err(refused::<P>(cast)));
@@ -119,58 +118,15 @@ impl<P: Protocol + ?Sized> PoolTarget<P> {
 
             unsent = Some(cast);
             if is_worker_missing {
-                restart_check.set(Some(sleep(RESTART_CHECK_INTERVAL)));
-                if let Some(check) = restart_check.as_mut().as_pin_mut()
-                    && check.poll(cx).is_ready()
-                {
+                let check = restart_check.get_or_insert_with(|| sleep(RESTART_CHECK_INTERVAL));
+                if check.as_mut().poll(cx).is_ready() {
+                    restart_check = None;
                     cx.waker().wake_by_ref();
                 }
             }
             Poll::Pending
         })
         .await
-    }
-}
-
-/// The place of one cast among the waiting senders of all workers. Only one of them takes the cast,
-/// so a worker that hangs would otherwise collect the wakers of all later senders.
-struct Place<'a, P: Protocol + ?Sized> {
-    pool: &'a PoolTarget<P>,
-    task: Arc<TaskWaker>,
-    /// It differs from the waker of the task, which may wait at the same workers for other
-    /// messages.
-    waker: Waker,
-    claims: Vec<RoomClaim>,
-}
-
-struct TaskWaker(Waker);
-
-impl Wake for TaskWaker {
-    fn wake(self: Arc<Self>) {
-        self.0.wake_by_ref();
-    }
-}
-
-impl<'a, P: Protocol + ?Sized> Place<'a, P> {
-    fn new(pool: &'a PoolTarget<P>, task: &Waker) -> Self {
-        let task = Arc::new(TaskWaker(task.clone()));
-        let waker = Waker::from(Arc::clone(&task));
-        Self {
-            pool,
-            task,
-            waker,
-            claims: Vec::new(),
-        }
-    }
-}
-
-impl<P: Protocol + ?Sized> Drop for Place<'_, P> {
-    fn drop(&mut self) {
-        for name in self.pool.pool.__workers().unwrap_or_default() {
-            if let Some(worker) = find_named::<P>(self.pool.node(), name) {
-                worker.forget_sender(&self.waker);
-            }
-        }
     }
 }
 
@@ -188,24 +144,22 @@ impl<P: Protocol + ?Sized> ProtocolTarget<P> for PoolTarget<P> {
         call: P::Call,
         guard: CallGuard,
         by: FoundBy,
+        can_wait: bool,
     ) -> Result<Option<Box<dyn AnyUnqueued>>, CallError> {
-        self.chosen.call(call, guard, by)
+        self.chosen.call(call, guard, by, can_wait)
     }
 
     fn cast(&self, cast: P::Cast, by: FoundBy) -> Result<(), CastError<P::Cast>> {
         self.chosen.cast(cast, by)
     }
 
-    fn try_cast(&self, cast: P::Cast, cx: Option<&Context<'_>>) -> Result<(), CastError<P::Cast>> {
-        self.chosen.try_cast(cast, cx)
-    }
-
-    fn claim_room(&self) -> RoomClaim {
-        self.chosen.claim_room()
-    }
-
-    fn forget_sender(&self, sender: &Waker) {
-        self.chosen.forget_sender(sender);
+    fn try_cast(
+        &self,
+        cast: P::Cast,
+        claim: &mut Option<RoomClaim>,
+        cx: Option<&Context<'_>>,
+    ) -> Result<(), CastError<P::Cast>> {
+        self.chosen.try_cast(cast, claim, cx)
     }
 
     fn hold_cast(self: Arc<Self>, cast: P::Cast, by: FoundBy) -> Result<(), CastError<P::Cast>> {
@@ -223,7 +177,7 @@ impl<P: Protocol + ?Sized> ProtocolTarget<P> for PoolTarget<P> {
         if effects::are_held() || explorer::is_installed() {
             return Arc::clone(&self.chosen).cast_wait(cast, timeout, by);
         }
-        match self.try_cast(cast, None) {
+        match self.try_cast(cast, &mut None, None) {
             Ok(()) => Box::pin(ready(Ok(()))),
             Err(error) => Box::pin(self.wait_for_room(error.into_message(), timeout)),
         }

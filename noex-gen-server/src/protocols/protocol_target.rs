@@ -2,7 +2,7 @@
 
 use std::any::{Any, TypeId};
 use std::sync::Arc;
-use std::task::{Context, Waker};
+use std::task::Context;
 use std::time::Duration;
 
 use noex_core::call::{CallEdge, CallGuard};
@@ -41,15 +41,17 @@ pub(super) trait ProtocolTarget<P: Protocol + ?Sized>: Send + Sync {
         call: P::Call,
         guard: CallGuard,
         by: FoundBy,
+        can_wait: bool,
     ) -> Result<Option<Box<dyn AnyUnqueued>>, CallError>;
     fn cast(&self, cast: P::Cast, by: FoundBy) -> Result<(), CastError<P::Cast>>;
     /// Like [`cast`](Self::cast), for one of several attempts, so it is neither counted nor
-    /// announced. If the mailbox is full, the task of `cx` is woken when there is room.
-    fn try_cast(&self, cast: P::Cast, cx: Option<&Context<'_>>) -> Result<(), CastError<P::Cast>>;
-    /// Keeps the last free place of the mailbox for the senders that wait.
-    fn claim_room(&self) -> RoomClaim;
-    /// Undoes the wait of a [`try_cast`](Self::try_cast) with this waker.
-    fn forget_sender(&self, sender: &Waker);
+    /// announced. With a `cx`, a cast that finds no room gets a `claim`, and is woken at its turn.
+    fn try_cast(
+        &self,
+        cast: P::Cast,
+        claim: &mut Option<RoomClaim>,
+        cx: Option<&Context<'_>>,
+    ) -> Result<(), CastError<P::Cast>>;
     /// Holds a cast sent by a durable server until the sender's state is stored.
     fn hold_cast(self: Arc<Self>, cast: P::Cast, by: FoundBy) -> Result<(), CastError<P::Cast>>;
     fn cast_wait(
@@ -74,8 +76,9 @@ impl<P: Protocol + ?Sized, S: Accepts<P>> ProtocolTarget<P> for Process<Request<
         call: P::Call,
         guard: CallGuard,
         by: FoundBy,
+        can_wait: bool,
     ) -> Result<Option<Box<dyn AnyUnqueued>>, CallError> {
-        let Some(request) = calls::push(self, S::wrap_call(call), guard) else {
+        let Some(request) = calls::push(self, S::wrap_call(call), guard, can_wait) else {
             return Ok(None);
         };
         let process = match self.node().find(self.pid()) {
@@ -98,19 +101,17 @@ impl<P: Protocol + ?Sized, S: Accepts<P>> ProtocolTarget<P> for Process<Request<
         }
     }
 
-    fn claim_room(&self) -> RoomClaim {
-        self.mailbox().claim_room()
-    }
-
-    fn forget_sender(&self, sender: &Waker) {
-        self.mailbox().forget_sender(sender);
-    }
-
-    fn try_cast(&self, cast: P::Cast, cx: Option<&Context<'_>>) -> Result<(), CastError<P::Cast>> {
-        match casts::try_push(self, S::wrap_cast(cast), cx).map_err(unwrap_error::<P, S>) {
+    fn try_cast(
+        &self,
+        cast: P::Cast,
+        claim: &mut Option<RoomClaim>,
+        cx: Option<&Context<'_>>,
+    ) -> Result<(), CastError<P::Cast>> {
+        let pushed = casts::try_push(self, S::wrap_cast(cast), claim, cx);
+        match pushed.map_err(unwrap_error::<P, S>) {
             // Only a pool makes attempts, and it finds its workers by their names.
             Err(CastError::NoProcess(cast)) => match self.successor() {
-                Some(next) => ProtocolTarget::<P>::try_cast(&*next, cast, cx),
+                Some(next) => ProtocolTarget::<P>::try_cast(&*next, cast, claim, cx),
                 None => Err(CastError::NoProcess(cast)),
             },
             outcome => outcome,

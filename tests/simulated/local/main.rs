@@ -17,6 +17,7 @@ mod stopped_senders;
 mod pools;
 mod next_free;
 mod pool_capacity;
+mod waiting_senders;
 mod kept_mailboxes;
 mod restarts;
 mod singletons;
