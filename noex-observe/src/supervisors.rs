@@ -1,12 +1,13 @@
 //! Supervision trees, and the placement of the children of distributed supervisors.
 
+use std::any::type_name;
 use std::collections::BTreeMap;
 use std::iter::from_fn;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
 use noex_core::inspect::ProcessSummary;
-use noex_core::{CallError, LocalNode, Pid, server_name, task};
+use noex_core::{CallError, LocalNode, Pid, task};
 use noex_gen_server::GenServer;
 use noex_placement::{DistributedChildInfo, DistributedSupervisor, DistributedSupervisorClient};
 use noex_supervisor::supervisor::SupervisorClient;
@@ -162,7 +163,7 @@ pub(crate) fn is_supervisor(process: &ProcessSummary) -> bool {
 }
 
 pub(crate) fn is<S>(process: &ProcessSummary) -> bool {
-    process.server.as_deref() == Some(server_name::<S>())
+    process.server.as_deref() == Some(type_name::<S>())
 }
 
 pub(crate) async fn placement(node: &LocalNode) -> BTreeMap<String, Vec<DistributedChildInfo>> {

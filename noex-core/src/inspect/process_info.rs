@@ -318,7 +318,7 @@ impl ProcessType {
         name: fn(&dyn Any) -> Option<&'static str>,
     ) -> Self {
         Self {
-            server: Some(crate::server_name::<S>),
+            server: Some(std::any::type_name::<S>),
             state_size: size_of::<S>(),
             kind,
             name,

@@ -1,9 +1,11 @@
 //! Tells the [explorer](noex_core::explorer) of a test what a server does. Without the feature
 //! `testing`, none of this is compiled for a server's type.
 
+use std::any::type_name;
+
+use noex_core::CallError;
 use noex_core::codec::text_of;
 use noex_core::explorer::{self, Callback, IS_BUILT, Message, Sent};
-use noex_core::{CallError, server_name};
 
 use crate::durable::is_durable;
 use crate::hosting::server_process::ServerProcess;
@@ -16,7 +18,7 @@ impl<S: GenServer> Context<S> {
             let is_durable = const { is_durable::<S>() };
             announce_start(
                 &**self.process(),
-                server_name::<S>(),
+                type_name::<S>(),
                 S::protocol(),
                 is_durable,
             );
@@ -67,7 +69,7 @@ impl<S: GenServer> Context<S> {
 #[inline]
 pub(crate) fn announce_sent_cast<S: GenServer>(cast: &S::Cast) {
     if IS_BUILT && let Some(explorer) = explorer::current() {
-        explorer.sends(Sent::Cast(server_name::<S>(), S::__cast_name(cast)));
+        explorer.sends(Sent::Cast(type_name::<S>(), S::__cast_name(cast)));
     }
 }
 

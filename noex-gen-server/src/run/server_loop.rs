@@ -1,5 +1,6 @@
 //! The life cycle of a server: names, `init`, the message loop, `terminate`.
 
+use std::any::type_name;
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use noex_core::process::{
     Contained, DroppedReplies, Inbox, Launch, Process, Receiver, SpawnOptions, catch, catch_future,
     note_failed_init, note_stop,
 };
-use noex_core::{ExitReason, LocalNode, NodeLocal, Panic, Pid, effects, server_name};
+use noex_core::{ExitReason, LocalNode, NodeLocal, Panic, Pid, effects};
 use pin_project_lite::pin_project;
 use tokio::task::coop::consume_budget;
 
@@ -128,7 +129,7 @@ fn serve<S: GenServer, P: Held<S>, H: Handlers<S>, E: Events<S>>(
         names,
         server.cx.node(),
         server.cx.pid(),
-        server_name::<S>,
+        type_name::<S>,
         ready,
     );
     if ready.is_some() {

@@ -1,7 +1,9 @@
 //! `Catalog`: the server types of a node that have keys or an encoded state, for its observer.
 
+use std::any::type_name;
+
+use noex_core::LocalNode;
 use noex_core::sorted::SortedMap;
-use noex_core::{LocalNode, server_name};
 use parking_lot::Mutex;
 
 use super::written_format;
@@ -59,7 +61,7 @@ impl CatalogEntry {
     pub fn of<S: GenServer>() -> Self {
         Self {
             protocol: S::protocol(),
-            server: server_name::<S>(),
+            server: type_name::<S>(),
             format: S::STATE_CODEC.map(|codec| codec.format),
             written_format: written_format::<S>(),
         }

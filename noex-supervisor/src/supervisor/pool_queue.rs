@@ -3,6 +3,7 @@
 //! Its mailbox has the same type as those of the workers, so senders treat it like any server.
 //! `docs/design/ordered-calls.md` explains the design.
 
+use std::any::type_name;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -14,7 +15,7 @@ use noex_core::call::{CallGuard, SkipReason};
 use noex_core::inspect::Status;
 use noex_core::mailbox::{CAPACITY_DEFAULT, Incoming, Info, PoolLag, PushError};
 use noex_core::process::{Inbox, Process, Receiver, drop_contained, refuse};
-use noex_core::{CallError, EventKind, ExitReason, report, server_name};
+use noex_core::{CallError, EventKind, ExitReason, report};
 use noex_gen_server::{GenServer, Request};
 use tokio::time::{Sleep, sleep};
 
@@ -67,12 +68,7 @@ impl<S: GenServer> PoolQueue<S> {
         is_mailbox: bool,
     ) -> Self {
         let (process, inbox) = receiver.into_parts();
-        let gauge = BacklogGauge::new(
-            process.node(),
-            process.pid(),
-            server_name::<S>(),
-            is_mailbox,
-        );
+        let gauge = BacklogGauge::new(process.node(), process.pid(), type_name::<S>(), is_mailbox);
         let worker = |name: &Arc<str>| Worker {
             name: Arc::clone(name),
             process: None,

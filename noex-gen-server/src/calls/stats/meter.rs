@@ -1,10 +1,11 @@
 //! `Meter`: counts and times one call.
 
 use std::any::TypeId;
+use std::any::type_name;
 use std::hash::{Hash, Hasher};
 use std::mem::discriminant;
 
-use noex_core::{CallError, explorer, server_name};
+use noex_core::{CallError, explorer};
 use tokio::time::Instant;
 
 use super::counters::{Counters, is_enabled};
@@ -23,7 +24,7 @@ impl Named {
     pub(crate) const fn of<T: ?Sized + 'static>() -> Self {
         Self {
             id: TypeId::of::<T>(),
-            name: server_name::<T>,
+            name: type_name::<T>,
         }
     }
 }

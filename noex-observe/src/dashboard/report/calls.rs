@@ -19,10 +19,9 @@ const DURATION_MIN: Duration = Duration::from_micros(1);
 
 /// The modules of the servers that only noex calls. These calls often fail while a node starts or
 /// stops, and are retried.
-const HIDDEN_MODULES: [&str; 4] = [
+const HIDDEN_MODULES: [&str; 3] = [
     "noex_observe::",
     "noex_durable::",
-    "noex_gen_server::store::",
     "noex_placement::dynamic::",
 ];
 
