@@ -13,7 +13,7 @@ use crate::{arg, emit, pct, scaled, tokio_builder};
 /// The limit of every wait. A slow answer should be measured instead of timing out.
 pub const PATIENCE: Duration = Duration::from_secs(90);
 
-/// Measures the figure in `--only`. It has one worker if its name ends in `.1w`, and otherwise two.
+/// Measures the figure in `--only`. It has N workers if its name ends in `.Nw`, and otherwise two.
 pub struct Bench {
     peer: &'static str,
     figure: String,
@@ -28,7 +28,7 @@ impl Bench {
 
     pub fn with_builder(peer: &'static str, builder: &mut Builder) -> Self {
         let figure = arg("--only").expect("--only names a figure");
-        let workers = if figure.ends_with(".1w") { 1 } else { 2 };
+        let (_, workers) = split_workers(&figure);
         builder.worker_threads(workers);
         Self {
             peer,
@@ -45,7 +45,7 @@ impl Bench {
 
     /// Returns the name of the figure, without its number of workers.
     pub fn input(&self) -> &str {
-        self.figure.trim_end_matches(".1w").trim_end_matches(".2w")
+        split_workers(&self.figure).0
     }
 
     /// Runs `work` as a task on a worker, and waits for it.
@@ -97,6 +97,16 @@ impl Bench {
         let figure = format!("{}.{name}", self.figure);
         emit(self.peer, &runtime, &figure, value, unit);
     }
+}
+
+fn split_workers(figure: &str) -> (&str, usize) {
+    if let Some((input, suffix)) = figure.rsplit_once('.')
+        && let Some(workers) = suffix.strip_suffix('w')
+        && let Ok(workers) = workers.parse()
+    {
+        return (input, workers);
+    }
+    (figure, 2)
 }
 
 /// Blocks until `is_done` returns `true`, and asks it every millisecond.

@@ -6,10 +6,12 @@
 mod bench;
 mod probes;
 mod local;
+mod fairness;
 #[cfg(feature = "remote")]
 mod remote;
 
 pub use bench::{Bench, PATIENCE, wait_until};
+pub use fairness::{Stage, Work};
 pub use local::{Casts, Entities, Server, Timers, count_timer};
 #[cfg(feature = "remote")]
 pub use remote::{BACKLOG, Handler, RemoteServer, handled};

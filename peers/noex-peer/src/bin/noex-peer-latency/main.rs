@@ -1,8 +1,9 @@
-//! noex with its defaults, except for longer timeouts. It only uses the API of 0.1.8, so that this
+//! noex with its defaults, except for longer timeouts. It only uses the API of 0.1.9, so that this
 //! release can be the baseline.
 
 mod node;
 mod local;
+mod stage;
 mod remote;
 mod cluster;
 
@@ -40,6 +41,18 @@ fn main() {
             bench.starts_of_entities::<Peer>();
         }
         "T7" => cluster::second_host(&bench),
+        "T8.pipeline" => {
+            bench.run(node::start_local());
+            bench.pipeline::<stage::Peer>();
+        }
+        "T8.blocked" => {
+            bench.run(node::start_local());
+            bench.blocked_receiver::<stage::Peer>();
+        }
+        "T8.backlog" => {
+            bench.run(node::start_local());
+            bench.backlog_beside_calls::<stage::Peer>();
+        }
         input => panic!("unknown figure: {input}"),
     }
     bench.exit();
