@@ -11,6 +11,7 @@ mod copies;
 mod shares;
 mod nested;
 mod idle_session;
+mod secrets;
 mod publishing;
 mod queued_calls;
 mod remote_children;
