@@ -1,7 +1,7 @@
 //! Lends the tokio runtime of a node to callers that have none, such as the executor of a game.
 //!
 //! A future that a program can await must create its timers with this module. A caller that has a
-//! runtime keeps its own timers, because its clock may be paused.
+//! runtime keeps its own timers, because its clock may be paused. The exception is [`delay`].
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -29,11 +29,12 @@ pub fn delay(node: Option<&LocalNode>, duration: Duration) -> Delay {
         return Box::pin(time::sleep(duration));
     };
 
-    // A timer of another runtime would panic if it were polled after that runtime has shut down.
+    // The caller can't poll the timer itself: that would panic once its runtime has shut down.
     let (mut running, ended) = oneshot::channel::<()>();
-    task::spawn_on(node.runtime(), async move {
-        let _elapsed_or_cancelled = time::timeout(duration, running.closed()).await;
-    });
+    let _inside = node.runtime().enter();
+    let timer = time::timeout(duration, async move { running.closed().await });
+    // The task runs no code of the program, so it can't panic.
+    task::spawn_on(node.runtime(), timer);
     Box::pin(async {
         // A loop of retries must not spin within one poll once each delay ends at once.
         let_others_run().await;

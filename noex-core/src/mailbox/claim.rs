@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use super::control::Wakers;
 use super::senders::{Number, Senders};
-use super::shared::{CLAIMED, Header, ROOM_WANTED, State};
+use super::shared::{CLAIMED, Header, ROOM_WANTED, State, saturating_u32};
 use super::{AnyMailbox, Overflow};
 use crate::node::{LocalNode, WeakNode};
 use crate::process::is_mailbox_of_current_process;
@@ -22,6 +22,10 @@ use crate::task;
 /// A woken sender keeps its place for at least this long. A future can stop being polled without
 /// being dropped, and must not close the mailbox to everyone else.
 const PATIENCE: Duration = Duration::from_millis(10);
+
+/// Each waiting sender adds this to the patience, so that waking all of them takes a small share of
+/// the time.
+const PATIENCE_PER_SENDER: Duration = Duration::from_micros(5);
 
 /// A claim on room in a mailbox. While a claim exists, senders that don't wait leave one slot for
 /// senders that do: the last free slot, or the last slot of the overdraft.
@@ -36,7 +40,7 @@ pub struct RoomClaim {
 #[derive(Debug, Default)]
 struct Queue {
     senders: Senders,
-    /// Whether a task runs [`skip_absent_senders`].
+    /// Whether a task runs [`end_stalls`].
     is_watched: bool,
     /// The node that runs this task.
     node: Option<WeakNode>,
@@ -73,7 +77,7 @@ impl Claims {
         {
             queue.is_watched = true;
             // Only a waker can panic there, and `Wakers` catches that.
-            task::spawn(&node, skip_absent_senders(Arc::downgrade(shared)));
+            task::spawn(&node, end_stalls(Arc::downgrade(shared)));
         }
         Wakers(wakers)
     }
@@ -101,17 +105,19 @@ impl Claims {
     }
 }
 
-/// Passes on the places of woken senders that don't come, for as long as others wait behind them.
-async fn skip_absent_senders(queue: Weak<Mutex<Queue>>) {
+/// Checks that the woken senders come, for as long as others wait behind them.
+async fn end_stalls(queue: Weak<Mutex<Queue>>) {
+    let mut patience = PATIENCE;
     loop {
-        sleep(PATIENCE).await;
+        sleep(patience).await;
         let Some(shared) = queue.upgrade() else {
             return;
         };
         let mut queue = shared.lock();
-        let _woken_when_dropped = Wakers(queue.senders.skip_absent());
+        let _woken_when_dropped = Wakers(queue.senders.release_if_stalled());
         let can_stall = queue.senders.can_stall();
         queue.is_watched = can_stall;
+        patience = PATIENCE + PATIENCE_PER_SENDER * saturating_u32(queue.senders.len());
         drop(queue);
         if !can_stall {
             return;

@@ -2,9 +2,12 @@
 //!
 //! ```text
 //! asleep ──► woken ──► queues its message, or is cancelled
-//!    ▲         ├─────► skipped, because it does not come; it may take any room later
+//!    ▲         │
 //!    └─────────┘ finds no room, and keeps its number
 //! ```
+//!
+//! If a woken sender does not come, all senders are *released*. A released sender is in neither
+//! state, and may take any free place.
 
 use std::task::Waker;
 
@@ -63,14 +66,18 @@ impl Senders {
         wakers
     }
 
-    /// Skips the senders that have not come since the previous check, and returns those to wake
-    /// instead. These are twice as many, so that a long run of such senders takes few checks.
-    pub(super) fn skip_absent(&mut self) -> Vec<Waker> {
-        let reserved = self.woken.len();
-        self.woken
-            .retain(|_, was_woken| !std::mem::replace(was_woken, true));
-        let skipped = reserved - self.woken.len();
-        self.wake(reserved + skipped)
+    /// Releases all senders if a woken one has not come since the previous check, and returns those
+    /// to wake. The senders that are still polled then wait again in their order, without the others.
+    pub(super) fn release_if_stalled(&mut self) -> Vec<Waker> {
+        let mut is_stalled = false;
+        for was_woken in self.woken.values_mut() {
+            is_stalled |= std::mem::replace(was_woken, true);
+        }
+        if !is_stalled {
+            return Vec::new();
+        }
+        self.woken.clear();
+        std::mem::take(&mut self.asleep).into_values().collect()
     }
 
     /// Whether a sender that is woken but never comes would block others.
@@ -134,12 +141,12 @@ mod tests {
     }
 
     #[test]
-    fn a_sender_is_skipped_at_the_second_check_and_may_still_take_any_room() {
+    fn all_senders_are_released_if_one_has_not_come_at_the_second_check() {
         let mut senders = senders(4);
         senders.wake(1);
-        assert_eq!(senders.skip_absent().len(), 0);
-        assert_eq!(senders.skip_absent().len(), 2);
-        assert_eq!(woken(&senders), [2, 3]);
+        assert_eq!(senders.release_if_stalled().len(), 0);
+        assert_eq!(senders.release_if_stalled().len(), 3);
+        assert_eq!(senders.len(), 0);
         assert_eq!(senders.take_turn(1), 0);
     }
 }

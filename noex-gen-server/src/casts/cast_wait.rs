@@ -17,7 +17,6 @@ use crate::{CastError, Dest, GenServer};
 /// A cast that waits while the server's mailbox is full. Created by [`GenServer::cast_wait`]. The
 /// message is sent when the future is first polled, or later if the mailbox is full.
 ///
-/// Casts and calls that wait for the same mailbox get room in the order in which they began to wait.
 /// A cast that finds room does not yield to other tasks.
 ///
 /// # Errors

@@ -216,7 +216,7 @@ async fn senders_that_are_not_polled_any_more_only_delay_the_others() {
     drop(open);
     let began = Instant::now();
     desk.serve(SENDERS).await.unwrap();
-    assert!(began.elapsed() < Duration::from_millis(300));
+    assert!(began.elapsed() < Duration::from_millis(50));
     assert_eq!(*served.lock(), [0, SENDERS]);
 
     for cast in parked {
@@ -224,6 +224,30 @@ async fn senders_that_are_not_polled_any_more_only_delay_the_others() {
     }
     desk.serve(0).await.unwrap();
     assert!(served.lock()[2..=SENDERS] == Vec::from_iter(1..SENDERS));
+}
+
+#[tokio::test(start_paused = true)]
+async fn senders_that_are_not_polled_among_others_only_cause_one_delay() {
+    let _node = Node::start_local().await;
+    let (desk, served) = desk().await;
+    let open = fill(&desk).await;
+    let cast = |sender| desk.cast_wait(DeskCast::Note { sender });
+    let mut parked = Vec::new();
+    let mut polled = Vec::new();
+    for sender in 1..=500 {
+        for casts in [&mut parked, &mut polled] {
+            let mut waiting = cast(sender);
+            assert!((&mut waiting).now_or_never().is_none());
+            casts.push(waiting);
+        }
+    }
+
+    drop(open);
+    let began = Instant::now();
+    assert!(join_all(polled).await.iter().all(Result::is_ok));
+    assert!(began.elapsed() < Duration::from_millis(50));
+    desk.serve(501).await.unwrap();
+    assert!(*served.lock() == Vec::from_iter(0..=501));
 }
 
 #[tokio::test]
