@@ -38,33 +38,40 @@ pub(crate) async fn let_others_run() {
 #[derive(Debug)]
 pub struct Slices {
     end: Instant,
-    /// How many tasks were waiting for any worker when the slice began.
-    backlog: usize,
+    /// How many tasks were waiting for any worker when the slice began. `None` once the workers
+    /// have been too busy to end a pause in time.
+    backlog: Option<usize>,
 }
 
 impl Slices {
     /// Begins the first slice.
     #[must_use]
     pub fn new(now: Instant) -> Self {
-        Self::until(now + SLICE_MIN)
+        Self {
+            end: now + SLICE_MIN,
+            backlog: Some(backlog()),
+        }
     }
 
     /// Yields if the slice is over. The next slice is as long as the other tasks have taken, within
     /// limits, so that a busy runtime still leaves the loop a fair share.
     pub async fn yield_if_over(&mut self) {
-        let paused_at = Instant::now();
-        if paused_at < self.end || is_clock_paused() {
-            return;
+        let now = Instant::now();
+        if now >= self.end && !is_clock_paused() {
+            self.pause(now, SLICE_MAX).await;
         }
-        let_others_run().await;
-        let others_took = paused_at.elapsed();
-        wait_for_backlog(self.backlog, paused_at + SLICE_MAX).await;
-        *self = Self::until(Instant::now() + others_took.clamp(SLICE_MIN, SLICE_MAX));
     }
 
-    fn until(end: Instant) -> Self {
-        let backlog = backlog();
-        Self { end, backlog }
+    async fn pause(&mut self, paused_at: Instant, wait_max: Duration) {
+        let_others_run().await;
+        let others_took = paused_at.elapsed();
+        if let Some(earlier) = self.backlog.take() {
+            wait_for_backlog(earlier, paused_at + wait_max).await;
+            if paused_at.elapsed() < 2 * wait_max {
+                self.backlog = Some(backlog());
+            }
+        }
+        self.end = Instant::now() + others_took.clamp(SLICE_MIN, SLICE_MAX);
     }
 }
 
@@ -105,7 +112,8 @@ mod tests {
                 }
             });
             for _ in 0..100 {
-                Slices::until(Instant::now()).yield_if_over().await;
+                let now = Instant::now();
+                Slices::new(now).pause(now, SLICE_MAX).await;
             }
             turns.load(Ordering::Relaxed)
         });
@@ -117,9 +125,10 @@ mod tests {
     async fn a_loop_waits_for_the_tasks_that_it_has_woken() {
         let mut on_worker = JoinSet::new();
         on_worker.spawn(async {
+            let mut slices = Slices::new(Instant::now());
             let _woken: JoinSet<()> = (0..10_000).map(|_| async {}).collect();
             assert!(backlog() > 9_000);
-            wait_for_backlog(0, Instant::now() + Duration::from_mins(1)).await;
+            slices.pause(Instant::now(), Duration::from_mins(1)).await;
             backlog()
         });
         assert_eq!(on_worker.join_all().await, [0]);

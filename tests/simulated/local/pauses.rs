@@ -14,7 +14,7 @@ use futures_util::future::join_all;
 use noex::prelude::*;
 use noex_testkit::TIMEOUT;
 use parking_lot::{Condvar, Mutex};
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 
 fn work(micros: u64) {
     let begin = Instant::now();
@@ -152,6 +152,13 @@ impl Stage {
     }
 
     #[cast]
+    fn ring_now(&self, timers: usize, cx: &mut Context<Self>) {
+        for _ in 0..timers {
+            cx.cast_after(Duration::ZERO, StageCast::Item);
+        }
+    }
+
+    #[cast]
     fn item_at(&self, due: Instant, cx: &mut Context<Self>) {
         let delay = due.saturating_duration_since(Instant::now());
         cx.cast_after(delay, StageCast::Item);
@@ -277,6 +284,29 @@ async fn timers_fire_while_the_handlers_of_other_timers_block() {
     for continued_at in blockers {
         assert_eq!(continued_at.await.unwrap(), 2_000);
     }
+}
+
+#[tokio::test]
+async fn a_burst_of_timers_takes_turns_with_busy_servers() {
+    let _node = Node::start_local().await;
+    let calls = Arc::new(Progress::default());
+    let mut callers = Vec::new();
+    for _ in 0..4 {
+        let called = worker(&calls, 1_000, None).await;
+        let caller = async move { while called.request().await.is_ok() {} };
+        callers.push(Task::spawn_unlinked(caller));
+    }
+
+    // For each timer, the number of calls that have passed before it.
+    let (tx, mut rx) = mpsc::channel(20_000);
+    let note = move || tx.try_send(*calls.count.lock()).unwrap();
+    stage(note, None).await.ring_now(20_000).unwrap();
+    let mut passed = Vec::new();
+    while passed.len() < 20_000 {
+        rx.recv_many(&mut passed, 20_000).await;
+    }
+    let most = passed.windows(2).map(|pair| pair[1] - pair[0]).max();
+    assert!(matches!(most, Some(1..=12)), "{most:?}");
 }
 
 /// Starts many timers, and reports the numbers that they have delivered.
