@@ -2,10 +2,12 @@
 
 mod stream;
 mod task_ref;
+mod output;
 mod own_tasks;
 mod result;
 mod attached;
 
+pub use output::TaskOutput;
 pub use stream::TaskStream;
 pub use stream::{await_many, yield_many};
 pub use task_ref::{Task, TaskRef};

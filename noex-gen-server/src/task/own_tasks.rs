@@ -6,10 +6,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use noex_core::process::SpawnOptions;
 use noex_core::sorted::SortedSet;
 use noex_core::trace::in_task;
-use noex_core::{ExitReason, LocalNode, Pid, effects, explorer};
+use noex_core::{ExitReason, LocalNode, Pid, effects, explorer, report};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
+use super::TaskOutput;
 use super::task_ref::stop_asked;
 use crate::lifecycle::ending::{Activity, Cause};
 use crate::{Context, GenServer};
@@ -28,9 +29,10 @@ impl<S: GenServer> Context<S> {
     /// - **The server keeps running when the task exits**, even after a panic. To be notified, use
     ///   [`monitor`](Self::monitor). To cancel the task, use [`exit`](Self::exit).
     ///
-    /// The output of `work` is discarded. Use [`cast_when`](Self::cast_when) to deliver one result
-    /// to the server, and send any further results to [`this`](Self::this). To await a value within
-    /// the handler, use [`Task::spawn`](super::Task::spawn), which starts immediately.
+    /// `work` returns [`()` or a `Result`](TaskOutput). An error is logged, and becomes the task's
+    /// exit reason. Use [`cast_when`](Self::cast_when) to deliver one result to the server, and
+    /// send any further results to [`this`](Self::this). To await a value within the handler, use
+    /// [`Task::spawn`](super::Task::spawn), which starts immediately.
     ///
     /// Tasks are not persisted. If the work must continue after the server crashes or moves to
     /// another node, record the work in the state, and spawn the task again in a `#[continue_]`
@@ -76,17 +78,20 @@ impl<S: GenServer> Context<S> {
     /// # Ok(())
     /// # }
     /// ```
-    pub fn spawn(&self, work: impl Future + Send + 'static) -> Pid {
+    pub fn spawn(&self, work: impl Future<Output: TaskOutput> + Send + 'static) -> Pid {
         let node = self.node();
         let server = self.pid();
         let work = in_task(work);
         let (go, gate) = oneshot::channel();
         let unfinished = self.pending_work().tasks.count_unfinished();
         let run = async move {
+            let mut reason = ExitReason::Normal;
             if gate.await.is_ok() {
-                work.await;
+                reason = work.await.into_exit_reason();
+                report_if_failed(server, &reason);
             }
             unfinished.fetch_sub(1, Ordering::Relaxed);
+            reason
         };
 
         // The link only makes the server the parent, so that the task pauses with it.
@@ -95,7 +100,7 @@ impl<S: GenServer> Context<S> {
             tokio::select! {
                 biased;
                 reason = stop_asked(&mut mailbox) => reason,
-                () = run => ExitReason::Normal,
+                reason = run => reason,
             }
         });
         node.unlink(task.pid(), server);
@@ -185,5 +190,14 @@ impl OwnTasks {
             tasks.reserve(tasks.len());
         }
         tasks.push(task);
+    }
+}
+
+fn report_if_failed(server: Pid, reason: &ExitReason) {
+    if !reason.is_orderly() {
+        report!(
+            warn, EventKind::ChildFailed, pid = %server, reason = reason.to_string(),
+            "task returned an error: the task ends, and its server continues"
+        );
     }
 }

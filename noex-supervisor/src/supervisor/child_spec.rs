@@ -11,7 +11,7 @@ use noex_core::{CallError, ExitReason, LocalNode, NameError, Pid, current_pid};
 use noex_gen_server::durable::format_of;
 use noex_gen_server::ending::Seat;
 use noex_gen_server::moving::State;
-use noex_gen_server::task::Task;
+use noex_gen_server::task::{Task, TaskOutput};
 use noex_gen_server::{GenServer, Name, Start, StartError};
 use noex_registry::Item;
 use parking_lot::Mutex;
@@ -230,8 +230,8 @@ impl ChildSpec {
     /// future that the task runs.
     ///
     /// By default, the task is temporary, and has 5 s to shut down. The supervisor does not wait
-    /// for the task to finish, and discards the task's result. For a task that can fail, use
-    /// [`try_task`](Self::try_task).
+    /// for the task to finish. The future returns [`()` or a `Result`](TaskOutput). An error
+    /// becomes the task's exit reason, which the supervisor logs.
     ///
     /// # Examples
     /// ```
@@ -243,20 +243,18 @@ impl ChildSpec {
     /// ```
     pub fn task<F>(id: impl Into<Arc<str>>, make: impl Fn() -> F + Send + Sync + 'static) -> Self
     where
-        F: Future<Output: Send> + Send + 'static,
+        F: Future<Output: TaskOutput> + Send + 'static,
     {
         let begin = move |parent, given: Given| -> StartFuture {
-            let spawned = catch_panic(&make).and_then(|future| spawn_task(future, parent, given));
+            let spawned =
+                catch_panic(&make).and_then(|work| spawn_task(run_task(work), parent, given));
             Box::pin(ready(spawned.map_err(FailedStart::Other)))
         };
         Self::with_start(id.into(), begin).restart(Restart::Temporary)
     }
 
-    /// Like [`task`](Self::task), but for a task that can fail.
-    ///
-    /// The error and its causes become the task's exit reason, which the supervisor logs. By
-    /// default, the task is [transient](Restart::Transient): it is restarted after an error or a
-    /// panic.
+    /// Like [`task`](Self::task), but the task is [transient](Restart::Transient) by default: it is
+    /// restarted after an error or a panic.
     ///
     /// # Examples
     /// ```
@@ -278,16 +276,6 @@ impl ChildSpec {
         F: Future<Output = Result<(), E>> + Send + 'static,
         E: Into<Box<dyn Error + Send + Sync>>,
     {
-        let make = move || {
-            let work = make();
-            async move {
-                let error = match work.await {
-                    Ok(()) => return,
-                    Err(error) => error.into(),
-                };
-                end_task(error).await;
-            }
-        };
         Self::task(id, make).restart(Restart::Transient)
     }
 
@@ -485,7 +473,7 @@ impl PlacedSpec {
 
 /// Starts a task as a child. Its future only runs after the task has its name and its claim.
 fn spawn_task(
-    future: impl Future<Output: Send> + Send + 'static,
+    future: impl Future<Output = ()> + Send + 'static,
     parent: Pid,
     given: Given,
 ) -> Result<Pid, StartError> {
@@ -515,12 +503,12 @@ fn spawn_task(
     Ok(pid)
 }
 
-/// Ends the running task with `error` as its exit reason.
-async fn end_task(error: Box<dyn Error + Send + Sync>) {
-    let reason = match error.downcast::<ExitReason>() {
-        Ok(reason) => *reason,
-        Err(error) => ExitReason::with_causes(&*error),
-    };
+/// Runs `work`, and ends the running task with the error that it returns.
+async fn run_task(work: impl Future<Output: TaskOutput>) {
+    let reason = work.await.into_exit_reason();
+    if reason == ExitReason::Normal {
+        return;
+    }
     let node = LocalNode::current().expect("a task has a node");
     node.end_process(current_pid().expect("a task is a process"), reason);
     pending::<()>().await;

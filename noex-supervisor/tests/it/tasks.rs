@@ -278,7 +278,7 @@ fn a_task_is_a_child_of_any_supervisor() {
         let tx = parking_lot::Mutex::new(Some(tx));
         let warm_up = ChildSpec::task("warm up", move || {
             let tx = tx.lock().take().unwrap();
-            async move { tx.send(()) }
+            async move { tx.send(()).unwrap() }
         });
         let broken = ChildSpec::task("broken", || -> std::future::Ready<()> {
             panic!("on purpose")
@@ -290,4 +290,38 @@ fn a_task_is_a_child_of_any_supervisor() {
         assert!(matches!(failed, Err(StartChildError::Start(_))));
         assert_eq!(supervisor.count_children().await.unwrap().specs, 0);
     });
+}
+
+#[test]
+fn a_task_that_returns_an_error_fails_with_its_text() {
+    in_time(async |node: LocalNode, tasks: TaskSupervisor| {
+        start(&tasks).await;
+        for (result, reason) in [
+            (Ok(7), ExitReason::Normal),
+            (Err("no disk"), ExitReason::error("no disk")),
+        ] {
+            let go = Arc::new(tokio::sync::Notify::new());
+            let gate = Arc::clone(&go);
+            let spec = ChildSpec::task("import", move || {
+                let gate = Arc::clone(&gate);
+                async move {
+                    gate.notified().await;
+                    result
+                }
+            });
+            let ended = node.ended(tasks.start_child(spec).await.unwrap());
+            go.notify_one();
+            assert_eq!(ended.await, reason);
+        }
+    });
+}
+
+#[test]
+fn a_task_can_loop_forever() {
+    let spec = ChildSpec::task("poller", || async {
+        loop {
+            pending::<()>().await;
+        }
+    });
+    drop(spec);
 }

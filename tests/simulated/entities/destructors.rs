@@ -285,7 +285,7 @@ async fn a_supervisor_survives_the_names_arguments_and_closures_of_its_children(
         assert!(error.contains(cause), "{error}");
     }
     let captured = drops.faulty();
-    let task = ChildSpec::task("task", move || ready(captured.drops()));
+    let task = ChildSpec::task("task", move || ready(Ok::<_, ExitReason>(captured.drops())));
     supervisor.start_child(task).await.unwrap();
     supervisor.which_children().await.unwrap();
     assert_eq!(drops.count(), 2);

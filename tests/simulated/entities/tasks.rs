@@ -86,6 +86,14 @@ impl Plain {
         cx.spawn(async {});
         cx.spawn(listen())
     }
+
+    #[call]
+    fn import(&self, cx: &mut Context<Self>) -> Pid {
+        cx.spawn(async {
+            sleep(secs(1)).await;
+            Err::<(), _>("no disk")
+        })
+    }
 }
 
 async fn host(net: &TestCluster, node: &str) {
@@ -197,4 +205,13 @@ async fn a_linked_task_begins_before_the_commit_and_outlives_a_normal_stop() {
         );
     })
     .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_task_that_returns_an_error_fails_without_its_server() {
+    let node = Node::start_local().await;
+    let plain = Plain::start(()).await.unwrap();
+    let task = plain.import().await.unwrap();
+    assert_eq!(node.local().ended(task).await, ExitReason::error("no disk"));
+    plain.play().await.unwrap();
 }
