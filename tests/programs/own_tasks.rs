@@ -30,7 +30,7 @@ impl Tally {
         self.count
     }
 
-    /// Makes the state so large that noex wants another thread while it encodes it.
+    /// Makes the state large, so that encoding it takes long.
     #[call]
     fn fill(&mut self) {
         self.text = "x".repeat(300_000);

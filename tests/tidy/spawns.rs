@@ -23,6 +23,7 @@ const NEARBY: usize = 4;
 /// What uses tokio's blocking pool.
 const BLOCKING: &[&str] = &[
     "spawn_blocking(",
+    "block_in_place(",
     "run_blocking_on(",
     "tokio::fs",
     "lookup_host((",

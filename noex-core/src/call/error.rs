@@ -9,14 +9,6 @@ use crate::exit::ExitReason;
 use crate::id::{CallRef, Creation, EncodedKey};
 use crate::router::RouteError;
 
-/// Starts the text of a `Codec` error if the server has not seen the call. A variant of its own
-/// would no longer match the `Codec(_)` of existing programs.
-const UNDECODABLE: &str = "the receiver can't decode the call: ";
-
-/// Starts the exit reason in the error of a call whose own commit can never be stored. Release 0.1.1
-/// could not decode a variant of its own.
-const UNSTORABLE: &str = "the call can't be committed: ";
-
 /// The reason why a call got no reply.
 ///
 /// Use [`is_not_executed`](Self::is_not_executed) to check whether the server may have handled the
@@ -33,9 +25,8 @@ const UNSTORABLE: &str = "the call can't be committed: ";
 ///
 /// assert!(may_repeat(&CallError::NoProcess));
 /// assert!(!may_repeat(&CallError::Timeout));
-/// assert!(!CallError::Timeout.is_not_understood()); // only true for some `Codec` errors
 /// ```
-#[derive(Debug, Clone, PartialEq, Eq, Error, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum CallError {
     /// No reply arrived in time. The server may have handled the call, or may still do so.
@@ -99,15 +90,15 @@ pub enum CallError {
          to another node or stored"
     )]
     LocalOnly,
-    /// The message or the reply can't be encoded, or can't be decoded as the expected type. Use
-    /// [`is_not_understood`](Self::is_not_understood) to check whether the receiver rejected the
-    /// call.
+    /// The message or the reply can't be encoded, or the reply can't be decoded as the expected
+    /// type. The server may have handled the call.
     #[error("message can't be encoded or decoded: {0}")]
     Codec(Arc<str>),
     /// The message, or the entity key, is larger than the limit.
-    #[error("{} of {size} bytes is over the limit of {limit}", subject_of(*limit))]
+    #[error("{} of at least {size} bytes is over the limit of {limit}", subject_of(*limit))]
     TooLarge {
-        /// The encoded size of the message or the key, in bytes.
+        /// The size in bytes, as far as the message or the key was encoded. Encoding stops soon
+        /// after the limit.
         size: usize,
         /// The maximum size in bytes.
         limit: usize,
@@ -149,31 +140,25 @@ pub enum CallError {
     /// crashed after a `cx.commit`, or the handler returned without replying.
     #[error("the call was executed, but its reply was not stored")]
     ReplyNotStored,
+    /// The receiver does not recognize the call, or can't decode its arguments. No handler has run,
+    /// and a node that runs another version of the program may accept the call.
+    #[error("the receiver can't decode the call: {0}")]
+    NotUnderstood(Arc<str>),
+    /// The changes of the call's own handler can't be encoded, exceed a limit, or are not allowed
+    /// in a call that only reads. Nothing was stored, and the durable server has exited if the
+    /// handler ran.
+    #[error("the call can't be committed: {0}")]
+    NotCommitted(Arc<str>),
 }
 
 crate::exit_reason_from!(CallError);
 
 impl CallError {
-    /// Returns the error of a call that its receiver can't decode.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn undecodable(cause: &str) -> Self {
-        let cause = cause.strip_prefix(UNDECODABLE).unwrap_or(cause);
-        Self::Codec([UNDECODABLE, cause].concat().into())
-    }
-
-    /// Returns the error of a call whose commit can't be encoded, or is over a limit.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn unstorable(cause: &str) -> Self {
-        Self::Exited(ExitReason::Error([UNSTORABLE, cause].concat().into()))
-    }
-
-    /// Returns `true` for an error from [`unstorable`](Self::unstorable).
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_unstorable(&self) -> bool {
-        matches!(self, Self::Exited(ExitReason::Error(text)) if text.starts_with(UNSTORABLE))
+    /// Returns the error of a call whose reply is over the limit. It is not `TooLarge`, which would
+    /// mean that the server did not handle the call.
+    pub(super) fn reply_too_large(size: usize, limit: usize) -> Self {
+        let text = format!("the reply of at least {size} bytes is over the limit of {limit}");
+        Self::Codec(text.into())
     }
 
     /// Returns the name of the variant in snake case, as it appears in metrics.
@@ -201,33 +186,27 @@ impl CallError {
             Self::Forwarded(_) => "forwarded",
             Self::IdReused => "id_reused",
             Self::ReplyNotStored => "reply_not_stored",
+            Self::NotUnderstood(_) => "not_understood",
+            Self::NotCommitted(_) => "not_committed",
         }
     }
 
     /// Adapts the error to a call that a server may already have handled: an error that means "not
-    /// executed" is wrapped in `Forwarded`. A `Codec` error only stops being "not understood".
+    /// executed" is wrapped in `Forwarded`.
     #[doc(hidden)]
     #[must_use]
     pub fn forwarded(self) -> Self {
         if self.is_not_executed() {
             Self::Forwarded(Box::new(self))
-        } else if let Self::Codec(text) = &self {
-            Self::Codec(text.trim_start_matches(UNDECODABLE).into())
         } else {
             self
         }
     }
 
-    /// Returns `true` if the receiver does not recognize the call or can't decode it. In that case
-    /// no handler has run, and a node running a different version of the program may accept the
-    /// call.
-    ///
-    /// A call fails with [`Codec`](Self::Codec) if the server can't decode it, or the caller can't
-    /// decode the reply. The `const` method [`is_not_executed`](Self::is_not_executed) can't
-    /// tell the two cases apart.
+    /// Returns `true` for [`NotUnderstood`](Self::NotUnderstood).
     #[must_use]
-    pub fn is_not_understood(&self) -> bool {
-        matches!(self, Self::Codec(text) if text.starts_with(UNDECODABLE))
+    pub const fn is_not_understood(&self) -> bool {
+        matches!(self, Self::NotUnderstood(_))
     }
 
     /// Returns `true` if the server definitely did not handle the call. `false` means that the
@@ -246,6 +225,7 @@ impl CallError {
             | Self::NoHost
             | Self::TooManyEntities
             | Self::IdReused
+            | Self::NotUnderstood(_)
             | Self::NoConnection { sent: false } => true,
             Self::Timeout
             | Self::DeadlineInherited
@@ -256,6 +236,7 @@ impl CallError {
             | Self::ReplyQueueFull
             | Self::Forwarded(_)
             | Self::ReplyNotStored
+            | Self::NotCommitted(_)
             | Self::Codec(_) => false,
         }
     }
@@ -272,7 +253,7 @@ impl From<RouteError> for CallError {
 }
 
 /// Returns what a `TooLarge` with this limit is about. The limit of a message is at least 64 KiB,
-/// so it is never that of a key. A variant of its own would no longer match in existing programs.
+/// so it is never that of a key.
 ///
 /// The rare errors for a target's name and for too many reply handles have the same limit as a key,
 /// so they say "key" too.

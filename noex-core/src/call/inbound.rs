@@ -66,7 +66,9 @@ impl InboundCall {
     #[cold]
     fn fail_unclaimed(&mut self, error: Option<&CallError>) {
         let error = match error {
-            Some(CallError::Codec(cause)) if self.is_own() => CallError::undecodable(cause),
+            Some(CallError::Codec(cause)) if self.is_own() => {
+                CallError::NotUnderstood(Arc::clone(cause))
+            }
             Some(error) => error.clone(),
             None => CallError::ReplyDropped,
         };
@@ -223,8 +225,8 @@ impl Inbound {
     ///
     /// # Errors
     /// Returns [`CallError::Codec`] if the message is not a `T`. The calls that are answered by its
-    /// reply handles fail with that variant too, and a call without further handles as not
-    /// understood.
+    /// reply handles fail with that variant too, and a call without further handles with
+    /// [`CallError::NotUnderstood`].
     pub fn decode<T: Wire>(mut self) -> Result<T, CallError> {
         let decoded = codec::decode(&self.payload, replies_of(&mut self.call));
         match &decoded {
@@ -413,6 +415,10 @@ impl RemoteReplier {
                 }
                 self.fail(error);
             }
+            Err(CallError::TooLarge { size, limit }) => {
+                let error = self.report_too_large(size, limit);
+                self.fail(error);
+            }
             Err(error) => {
                 report!(
                     warn, EventKind::BadMessage, %error, "reply can't be encoded: failing the call"
@@ -443,14 +449,8 @@ impl RemoteReplier {
         match self.node.send(&Target::Node(node), signal) {
             Ok(()) => {}
             Err(RouteError::TooLarge { size, limit }) => {
-                report!(
-                    warn, EventKind::LimitReached,
-                    %node, size, limit, "reply too large: failing the call"
-                );
-                // Not `TooLarge`, which would mean that the server did not handle the call.
-                let text = format!("the reply of {size} bytes is over the limit of {limit}");
-                self.node
-                    .fail_call(self.address, CallError::Codec(text.into()));
+                let error = self.report_too_large(size, limit);
+                self.node.fail_call(self.address, error);
             }
             Err(RouteError::Full) => {
                 crate::debug!(%node, "too many replies queued: failing the call");
@@ -460,6 +460,17 @@ impl RemoteReplier {
                 crate::debug!(%node, %error, "reply dropped: it can't be sent");
             }
         }
+    }
+
+    /// Logs a reply that is over the limit, and returns the error of its call.
+    #[cold]
+    fn report_too_large(&self, size: usize, limit: usize) -> CallError {
+        let node = self.address.node;
+        report!(
+            warn, EventKind::LimitReached,
+            %node, size, limit, "reply too large: failing the call"
+        );
+        CallError::reply_too_large(size, limit)
     }
 
     fn into_address(self) -> ReplyAddress {

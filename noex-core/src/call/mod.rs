@@ -12,6 +12,7 @@ mod deadline;
 mod watchdog;
 mod deadlock;
 mod error;
+mod error_format;
 mod retry;
 mod inbound;
 mod forwarded;

@@ -198,14 +198,18 @@ impl Drop for HeldReplier {
 }
 
 fn encode_checked<R: Wire>(reply: &R) -> Result<Bytes, CallError> {
-    checked(codec::encode_state(reply), codec::check_state::<R>)
+    let encoded = codec::encode_state_within(reply, effects::COPIED_REPLY_SIZE_MAX);
+    checked(encoded, codec::check_state::<R>)
 }
 
 fn checked(
     encoded: Result<Bytes, CallError>,
     check: fn(&[u8]) -> Result<(), CallError>,
 ) -> Result<Bytes, CallError> {
-    let bytes = encoded?;
+    let bytes = encoded.map_err(|error| match error {
+        CallError::TooLarge { size, limit } => CallError::reply_too_large(size, limit),
+        other => other,
+    })?;
     check(&bytes)?;
     Ok(bytes)
 }

@@ -25,9 +25,9 @@ impl CallError {
     ///
     /// | result | errors |
     /// |---|---|
-    /// | [`Safe`](Retry::Safe) | `NoProcess`, `NoHost`, `NoNode`, `Draining`, `Full`, `TooManyEntities`, `NoConnection` if not `sent`, and a call that [is not understood](Self::is_not_understood), which can happen during a deployment |
+    /// | [`Safe`](Retry::Safe) | `NoProcess`, `NoHost`, `NoNode`, `Draining`, `Full`, `TooManyEntities`, `NoConnection` if not `sent`, and `NotUnderstood`, which can happen during a deployment |
     /// | [`IfIdempotent`](Retry::IfIdempotent) | `Timeout`, `DeadlineInherited`, `Deadlock`, `Exited`, `ReplyDropped`, `ReplyQueueFull`, `NoConnection` if `sent` |
-    /// | [`Never`](Retry::Never) | `CallingSelf`, `WrongServer`, `LocalOnly`, `TooLarge`, `IdReused`, `ReplyNotStored`, any other `Codec`, and `Exited` if the call's own commit can't be encoded or exceeds a limit |
+    /// | [`Never`](Retry::Never) | `CallingSelf`, `WrongServer`, `LocalOnly`, `TooLarge`, `IdReused`, `ReplyNotStored`, `NotCommitted`, `Codec` |
     ///
     /// For `Forwarded`, the result is `Never` if the inner error's result is `Never`. Otherwise it
     /// is `IfIdempotent`, because the first server has already handled the call.
@@ -76,9 +76,8 @@ impl CallError {
             | Self::Draining
             | Self::Full
             | Self::TooManyEntities
+            | Self::NotUnderstood(_)
             | Self::NoConnection { sent: false } => Retry::Safe,
-            Self::Codec(_) if self.is_not_understood() => Retry::Safe,
-            Self::Exited(_) if self.is_unstorable() => Retry::Never,
             Self::Forwarded(cause) if cause.retry() == Retry::Never => Retry::Never,
             Self::Timeout
             | Self::DeadlineInherited
@@ -94,6 +93,7 @@ impl CallError {
             | Self::TooLarge { .. }
             | Self::IdReused
             | Self::ReplyNotStored
+            | Self::NotCommitted(_)
             | Self::Codec(_) => Retry::Never,
         }
     }

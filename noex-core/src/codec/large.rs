@@ -1,115 +1,115 @@
-//! Encodes and decodes large values without blocking other tasks, which move to another thread in
-//! the meantime.
+//! Lets the other workers take over a worker's tasks while it encodes or decodes a large value.
+//!
+//! `block_in_place` does not fit: if the operating system refuses the thread that it needs, the
+//! worker never runs a task again.
 
-use std::panic::resume_unwind;
+use tokio::runtime::{Handle, RuntimeFlavor};
 
-use tokio::runtime::{Handle, RuntimeFlavor, worker_index};
-
-use crate::process::catch;
+use crate::task::spawn_on;
 
 /// The size above which a value counts as large. Encoding or decoding it would delay other tasks by
 /// a millisecond or more.
 pub(super) const LARGE_SIZE: usize = 256 << 10;
 
-/// Whether this is a worker thread of a multi-threaded runtime, so that another thread can take
-/// over its tasks.
-pub(super) fn is_worker() -> bool {
-    let is_multi_thread = |runtime: Handle| runtime.runtime_flavor() == RuntimeFlavor::MultiThread;
-    worker_index().is_some() && Handle::try_current().is_ok_and(is_multi_thread)
-}
-
-/// Runs `work` on this thread while another thread takes over its tasks. Not generic, so that it is
-/// only compiled once.
-pub(super) fn run_large(work: &mut dyn FnMut()) {
-    let mut has_started = false;
-    let outcome = catch(|| {
-        tokio::task::block_in_place(|| {
-            has_started = true;
-            work();
-        });
-    });
-    match outcome {
-        Ok(()) => {}
-        Err(panic) if has_started => resume_unwind(Box::new(panic)),
-        // tokio panics if the system refuses the other thread. That must not look like a bad value.
-        Err(_no_thread) => work(),
-    }
-}
-
-/// Runs `work`, with [`run_large`] if it `is_large` and another thread can take over.
+/// Call this before working on `size` bytes. If that takes long, the tasks that wait for this
+/// worker are offered to the others.
 #[inline]
-pub(super) fn run_large_if<T>(is_large: bool, mut work: impl FnMut() -> T) -> T {
-    if !(is_large && is_worker()) {
-        return work();
+pub(super) fn offer_tasks_if_large(size: usize) {
+    if size > LARGE_SIZE {
+        offer_tasks();
     }
-    let mut done = None;
-    run_large(&mut || done = Some(work()));
-    done.expect("the closure has run")
+}
+
+/// tokio keeps the task that was woken last in a LIFO slot, from which no worker can steal. The
+/// next task moves it to the worker's queue. With two, something is queued even if the slot was
+/// empty, so an idle worker wakes up, and serves the timers and sockets.
+#[cold]
+fn offer_tasks() {
+    if let Ok(runtime) = Handle::try_current()
+        && runtime.runtime_flavor() == RuntimeFlavor::MultiThread
+    {
+        for _ in 0..2 {
+            drop(spawn_on(&runtime, async {}));
+        }
+    }
 }
 
 #[cfg(test)]
 #[cfg(not(noex_loom))]
 mod tests {
-    use std::sync::mpsc::channel;
-    use std::task::Waker;
+    use std::cell::RefCell;
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::sync::mpsc::{Receiver, channel};
     use std::time::Duration;
 
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
+    use tokio::runtime::Builder;
     use tokio::task::{LocalSet, spawn_local};
 
     use super::*;
-    use crate::LocalNode;
-    use crate::call::ReplyFuture;
-    use crate::codec::{decode_value, encode, encode_value};
-    use crate::task::spawn_on;
+    use crate::codec::{decode_state, decode_value, encode_state, encode_value};
 
-    /// A value whose encoding and decoding block until another task has run.
+    thread_local! {
+        static HAS_RUN: RefCell<Option<Receiver<()>>> = const { RefCell::new(None) };
+    }
+
+    /// A value whose encoding and decoding block until the task of `spawn_other` has run.
     struct Slow;
 
-    fn wait_for_another_task() {
+    fn spawn_other() {
         let (tx, rx) = channel();
         spawn_on(&Handle::current(), async move { tx.send(()) });
-        rx.recv_timeout(Duration::from_secs(10)).unwrap();
+        HAS_RUN.set(Some(rx));
+    }
+
+    fn wait_for_other() {
+        let has_run = HAS_RUN.take().unwrap();
+        has_run.recv_timeout(Duration::from_secs(60)).unwrap();
     }
 
     impl Serialize for Slow {
         fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-            wait_for_another_task();
+            wait_for_other();
             serializer.serialize_unit()
         }
     }
 
     impl<'de> Deserialize<'de> for Slow {
         fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-            wait_for_another_task();
+            wait_for_other();
             <()>::deserialize(deserializer).map(|()| Self)
         }
     }
 
-    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn other_tasks_run_while_a_large_message_is_encoded_and_decoded() {
-        let node = LocalNode::start("a@localhost:1".parse().unwrap());
-        let encoding = spawn_on(&Handle::current(), async move {
-            let open = |()| ReplyFuture::<()>::new(&node, Duration::MAX, Waker::noop());
-            let [(_first, a, _), (_second, b, _), (_third, c, _)] = [(); 3].map(open);
-            let message = (a, b, vec![true; LARGE_SIZE], Slow, c);
-            encode(&node, node.creation(), &message).unwrap()
-        });
-        let (payload, replies) = encoding.await.unwrap();
-        let decoding =
-            async { decode_value::<(u8, u8, Vec<bool>, Slow, u8)>(&payload.into_bytes()) };
-        let (a, b, list, _, c) = spawn_on(&Handle::current(), decoding)
-            .await
-            .unwrap()
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn other_tasks_run_while_a_large_value_is_encoded_and_decoded() {
+        let task = async {
+            spawn_other();
+            let bytes = encode_value(&("x".repeat(LARGE_SIZE), Slow)).unwrap();
+            spawn_other();
+            decode_value::<(String, Slow)>(&bytes).unwrap();
+        };
+        spawn_on(&Handle::current(), task).await.unwrap();
+    }
+
+    #[test]
+    fn a_large_value_needs_no_further_thread() {
+        let threads = Arc::new(AtomicUsize::new(0));
+        let counted = Arc::clone(&threads);
+        let runtime = Builder::new_multi_thread()
+            .worker_threads(1)
+            .thread_name_fn(move || counted.fetch_add(1, Ordering::Relaxed).to_string())
+            .build()
             .unwrap();
-        assert_eq!(
-            ([a, b, c], replies.len(), list.len()),
-            ([0, 1, 2], 3, LARGE_SIZE)
-        );
+        let task = spawn_on(runtime.handle(), async { round_trip() });
+        runtime.block_on(task).unwrap();
+        assert_eq!(threads.load(Ordering::Relaxed), 1);
     }
 
     fn round_trip() {
         let text = "x".repeat(2 * LARGE_SIZE);
+        assert!(decode_state(&encode_state(&text).unwrap()) == Ok(text.clone()));
         assert!(decode_value(&encode_value(&text).unwrap()) == Ok(text));
     }
 

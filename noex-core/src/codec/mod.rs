@@ -12,6 +12,7 @@ mod node_local;
 mod shared_bytes;
 mod scope;
 mod parts;
+mod size_limit;
 mod large;
 mod error;
 mod msgpack;
@@ -36,10 +37,12 @@ pub use msgpack::decoded_size::decoded_size;
 pub use msgpack::limits::DEPTH_MAX;
 pub use node_local::NodeLocal;
 pub use parts::Payload;
-pub use payload::{Wire, decode_value, encode, encode_into, encode_value};
+pub use payload::{
+    Wire, decode_value, encode, encode_into, encode_value, encode_value_within, encode_within,
+};
 pub use preserve::{Preserved, preserve};
 pub use shared_bytes::Bytes;
-pub use state::{check_state, decode_state, encode_state};
+pub use state::{check_state, decode_state, encode_state, encode_state_within};
 pub use tree::{Tree, with_field};
 pub use untyped::{FromPart, Part, read_untyped};
 
@@ -50,3 +53,4 @@ pub(crate) use scope::{
     REPLY_HANDLE, destination, export, export_again, export_on_trial, import, is_trial,
     keep_dropped,
 };
+pub(crate) use size_limit::SIZE_MARGIN;

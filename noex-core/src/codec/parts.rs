@@ -6,8 +6,9 @@ use std::mem::take;
 use bytes::Bytes;
 
 use super::error::Error;
-use super::large::{LARGE_SIZE, is_worker};
+use super::large::{LARGE_SIZE, offer_tasks_if_large};
 use super::msgpack::token::Reader;
+use super::size_limit::{Excess, SizeLimit};
 
 /// The minimum size at which [`Bytes`](super::Bytes) share their memory with the payload. Smaller
 /// ones are copied, because that is faster.
@@ -134,38 +135,29 @@ impl PartialEq for Payload {
 
 impl Eq for Payload {}
 
-/// Collects the output of the serializer. On a worker thread, writing fails beyond [`LARGE_SIZE`],
-/// so that the encoding can restart without blocking other tasks.
+/// Collects the output of the serializer. Writing fails once the output is well over its limit,
+/// which is only checked when the buffer grows or a part is shared.
 pub(super) struct PayloadWriter {
     earlier: Vec<Bytes>,
     earlier_size: usize,
     last: Vec<u8>,
-    /// The maximum size of `last`. Shared parts don't count, because they are not copied and so
-    /// cost no time.
-    limit: usize,
-    pub(super) has_stopped: bool,
+    limit: SizeLimit,
+    /// Set if a write has failed. A `Serialize` can hide or replace the error itself.
+    pub(super) excess: Option<Excess>,
 }
 
 impl PayloadWriter {
     #[inline]
-    pub(super) fn new() -> Self {
+    pub(super) fn new(limit: SizeLimit) -> Self {
         let mut last = BUFFER.try_with(Cell::take).unwrap_or_default();
         last.clear();
         Self {
             earlier: Vec::new(),
             earlier_size: 0,
             last,
-            limit: LARGE_SIZE,
-            has_stopped: false,
+            limit,
+            excess: None,
         }
-    }
-
-    /// Discards the output, and removes the limit.
-    pub(super) fn restart(&mut self) {
-        self.earlier.clear();
-        self.earlier_size = 0;
-        self.last.clear();
-        self.limit = usize::MAX;
     }
 
     /// Replaces `payload` by the output.
@@ -250,7 +242,7 @@ impl PayloadWriter {
             && let Some(shared) = SERIALIZING.take()
             && std::ptr::eq(&*shared, bytes)
         {
-            self.limit = self.limit.saturating_sub(self.last.len());
+            self.check_size(shared.len())?;
             self.earlier_size += self.last.len() + shared.len();
             self.earlier
                 .extend([Bytes::copy_from_slice(&self.last), shared]);
@@ -264,15 +256,27 @@ impl PayloadWriter {
 
     #[cold]
     fn grow(&mut self, added: usize) -> Result<(), Error> {
-        let size = self.last.len() + added;
-        if size > self.limit && is_worker() {
-            self.has_stopped = true;
-            return Err(Error::STOP);
+        let capacity_max = self.check_size(added)? - self.earlier_size;
+        // Shared parts don't count, because they are not copied and so cost no time.
+        let copied = self.last.len() + added;
+        if self.last.capacity() <= LARGE_SIZE {
+            offer_tasks_if_large(copied);
         }
-        // Grow the capacity to a power of two. `LARGE_SIZE` is also a power of two, so a write that
-        // crosses it never fits into the buffer, and always reaches the size check above.
-        self.last
-            .reserve_exact(size.next_power_of_two() - self.last.len());
+        // A write that crosses `LARGE_SIZE` or the limit must not fit into the buffer, so that it
+        // gets here. `LARGE_SIZE` is a power of two.
+        let capacity = copied.next_power_of_two().min(capacity_max);
+        self.last.reserve_exact(capacity - self.last.len());
         Ok(())
+    }
+
+    /// See [`SizeLimit::check`].
+    fn check_size(&mut self, added: usize) -> Result<usize, Error> {
+        match self.limit.check(self.position().saturating_add(added)) {
+            Ok(end) => Ok(end),
+            Err(excess) => {
+                self.excess = Some(excess);
+                Err(Error::STOP)
+            }
+        }
     }
 }

@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 
 use super::erased::{Copier, Place, Value, lend_place, take_filled};
 use super::error::Error;
-use super::large::{LARGE_SIZE, run_large, run_large_if};
+use super::large::offer_tasks_if_large;
 use super::msgpack::decoder::Decoder;
 use super::msgpack::encoder::Encoder;
 use super::msgpack::form::Form;
@@ -15,12 +15,13 @@ use super::parts::Payload;
 use super::round_trip::leads::Lead;
 use super::round_trip::trial::{self, Refusal};
 use super::scope;
+use super::size_limit::{Excess, SizeLimit, bytes_within};
 use crate::call::{CallError, RemoteReplier, ReplyAddress};
 use crate::explorer::{self, Seen};
 use crate::id::Creation;
 use crate::node::LocalNode;
 use crate::process::catch;
-use crate::signal::Encoded;
+use crate::signal::{Encoded, Target};
 
 /// A message or reply that can be sent to other nodes.
 ///
@@ -56,18 +57,34 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Wire for T {}
 /// reply handles answer.
 ///
 /// # Errors
-/// [`CallError::LocalOnly`] if the value contains a [`NodeLocal`](super::NodeLocal), otherwise
+/// [`CallError::LocalOnly`] if the value contains a [`NodeLocal`](super::NodeLocal),
+/// [`CallError::TooLarge`] if it is far larger than a message to `to` can be, otherwise
 /// [`CallError::Codec`]. If reply handles were already encoded, their calls fail with this error.
+/// The exact size is left to the router.
 pub fn encode<T: Wire>(
     node: &LocalNode,
     to: Creation,
     value: &T,
 ) -> Result<(Payload, Vec<ReplyAddress>), CallError> {
-    encode_erased(node, to, value, lend_place::<T>)
+    encode_erased(node, to, value, lend_place::<T>, limit_for(node, to))
 }
 
-/// Like [`encode`], but writes the payload and the reply addresses into `message`. That is faster
-/// than moving them there.
+/// Like [`encode`], for a value whose destination is chosen later. It is encoded for `node`
+/// itself, and is too large if it is far over `limit`.
+///
+/// # Errors
+/// The same as [`encode`].
+pub fn encode_within<T: Wire>(
+    node: &LocalNode,
+    value: &T,
+    limit: usize,
+) -> Result<(Payload, Vec<ReplyAddress>), CallError> {
+    let limit = SizeLimit::Bytes(limit);
+    encode_erased(node, node.creation(), value, lend_place::<T>, limit)
+}
+
+/// Like [`encode`], but for a `target`, and writes the payload and the reply addresses into
+/// `message`. That is faster than moving them there.
 ///
 /// # Errors
 /// The same as [`encode`].
@@ -75,10 +92,19 @@ pub fn encode<T: Wire>(
 pub fn encode_into<T: Wire>(
     message: &mut Encoded,
     node: &LocalNode,
-    to: Creation,
+    target: &Target,
     value: &T,
 ) -> Result<(), CallError> {
-    encode_erased_into(message, node, to, value, lend_place::<T>)
+    encode_erased_into(message, node, target, value, lend_place::<T>)
+}
+
+#[inline]
+fn limit_for(node: &LocalNode, to: Creation) -> SizeLimit {
+    if to == node.creation() {
+        SizeLimit::NONE
+    } else {
+        SizeLimit::OfMessage
+    }
 }
 
 #[inline]
@@ -87,9 +113,12 @@ fn encode_erased(
     to: Creation,
     value: &dyn Value,
     copy: Copier,
+    limit: SizeLimit,
 ) -> Result<(Payload, Vec<ReplyAddress>), CallError> {
     let mut payload = Payload::EMPTY;
-    let replies = encode_payload(&mut payload, node, to, value, copy)?;
+    scope::begin_encoding(node, to);
+    let written = write_message(&mut payload, value, copy, limit);
+    let replies = end_encoding(node, written)?;
     Ok((payload, replies))
 }
 
@@ -97,25 +126,29 @@ fn encode_erased(
 fn encode_erased_into(
     message: &mut Encoded,
     node: &LocalNode,
-    to: Creation,
+    target: &Target,
     value: &dyn Value,
     copy: Copier,
 ) -> Result<(), CallError> {
-    message.replies = encode_payload(&mut message.payload, node, to, value, copy)?.into();
+    scope::begin_encoding(node, target.creation());
+    let mut written = write_message(&mut message.payload, value, copy, SizeLimit::OfMessage);
+    // Finding the node of a key takes time, so only a value that is too large asks for it.
+    if matches!(written, Err(Refusal::TooLarge(_))) && node.may_be_local(target) {
+        scope::repeat_handles();
+        written = write_message(&mut message.payload, value, copy, SizeLimit::NONE);
+    }
+    message.replies = end_encoding(node, written)?.into();
     Ok(())
 }
 
 #[cfg_attr(not(debug_assertions), inline(always))]
-fn encode_payload(
+fn write_message(
     payload: &mut Payload,
-    node: &LocalNode,
-    to: Creation,
     value: &dyn Value,
     copy: Copier,
-) -> Result<Vec<ReplyAddress>, CallError> {
-    scope::begin_encoding(node, to);
-    let written = write_value(payload, value, scope::repeat_handles, Some(copy));
-    end_encoding(node, written)
+    limit: SizeLimit,
+) -> Result<(), Refusal> {
+    write_value(payload, value, scope::repeat_handles, Some(copy), limit)
 }
 
 #[cfg_attr(not(debug_assertions), inline(always))]
@@ -127,6 +160,7 @@ fn end_encoding(
     let error = match written {
         Ok(()) | Err(Refusal::Unknown) => return Ok(replies),
         Err(_) if local_only => CallError::LocalOnly,
+        Err(Refusal::TooLarge(excess)) => excess.into(),
         Err(Refusal::Unwritable(cause) | Refusal::Unreadable(cause)) => CallError::Codec(cause),
     };
     for address in replies {
@@ -141,7 +175,15 @@ fn end_encoding(
 /// # Errors
 /// [`CallError::Codec`] if the value can't be encoded.
 pub fn encode_value<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, CallError> {
-    encode_compact(&value)
+    encode_compact(&value, usize::MAX)
+}
+
+/// Like [`encode_value`], but stops if the value has more than `limit` bytes.
+///
+/// # Errors
+/// [`CallError::TooLarge`], or [`CallError::Codec`] if the value can't be encoded.
+pub fn encode_value_within<T: Serialize>(value: &T, limit: usize) -> Result<Bytes, CallError> {
+    encode_compact(value, limit)
 }
 
 /// Shows a reply to the explorer of a test. Its `text_of` would be compiled for each type of reply.
@@ -153,14 +195,15 @@ pub(crate) fn announce_reply<R: Wire>(reply: &R) {
 #[inline]
 fn announce_erased_reply(reply: &dyn Value) {
     if explorer::is_installed() && size_of_val(reply) > 0 {
-        explorer::sees(Seen::Reply(&|| encode_compact(reply).ok()));
+        explorer::sees(Seen::Reply(&|| encode_compact(reply, usize::MAX).ok()));
     }
 }
 
-fn encode_compact(value: &dyn Value) -> Result<Bytes, CallError> {
+fn encode_compact(value: &dyn Value, limit: usize) -> Result<Bytes, CallError> {
     let mut payload = Payload::EMPTY;
-    match write_value(&mut payload, value, || {}, None) {
-        Ok(()) | Err(Refusal::Unknown) => Ok(payload.into_bytes()),
+    match write_value(&mut payload, value, || {}, None, SizeLimit::Bytes(limit)) {
+        Ok(()) | Err(Refusal::Unknown) => bytes_within(payload, limit),
+        Err(Refusal::TooLarge(excess)) => Err(excess.into()),
         Err(Refusal::Unwritable(cause) | Refusal::Unreadable(cause)) => {
             Err(CallError::Codec(cause))
         }
@@ -181,26 +224,25 @@ pub fn decode_value<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
 
 /// Writes `value` in the first form from which it comes back. Without `copy`, doubts are ignored.
 /// Calls `before_repeat` before it serializes the value again.
-///
-/// If the value turns out to be large, starts over while another thread takes over this thread's
-/// tasks.
 pub(super) fn write_value(
     payload: &mut Payload,
     value: &dyn Value,
     before_repeat: fn(),
     copy: Option<Copier>,
+    limit: SizeLimit,
 ) -> Result<(), Refusal> {
     let write = |out: &mut Encoder| out.write(value);
-    let mut encoder = Encoder::new(Form::Compact);
-    let written = catch(|| {
-        let mut written = write(&mut encoder);
-        if encoder.out.has_stopped {
-            encoder.restart();
-            before_repeat();
-            run_large(&mut || written = write(&mut encoder));
-        }
-        written
-    });
+    let mut encoder = Encoder::new(Form::Compact, limit);
+    let written = catch(|| write(&mut encoder));
+    if let Some(excess) = encoder.out.excess {
+        // Another form is only chosen after a trial, and only differs where there are doubts.
+        let copy = copy.filter(|_| encoder.doubts().open > 0);
+        drop(encoder);
+        return match copy {
+            Some(copy) => write_if_shorter(payload, value, before_repeat, copy, excess),
+            None => Err(Refusal::TooLarge(excess)),
+        };
+    }
     encoder.out.finish(payload);
 
     if let Err(error) = written.unwrap_or_else(|panic| Err(Error::new(panic))) {
@@ -219,6 +261,24 @@ pub(super) fn write_value(
     }
 
     trial::settle(payload, &encoder, &write, before_repeat, copy)
+}
+
+/// Writes a value whose compact form is too large, if it may need a form that is not. For example,
+/// the address `::` in a flattened struct shrinks from 19 bytes to 3.
+#[cold]
+fn write_if_shorter(
+    payload: &mut Payload,
+    value: &dyn Value,
+    before_repeat: fn(),
+    copy: Copier,
+    excess: Excess,
+) -> Result<(), Refusal> {
+    before_repeat();
+    if !trial::fits_if_marked(&|out| out.write(value), SizeLimit::Bytes(excess.limit)) {
+        return Err(Refusal::TooLarge(excess));
+    }
+    before_repeat();
+    write_value(payload, value, before_repeat, Some(copy), SizeLimit::NONE)
 }
 
 /// Decodes a `T`, and takes its reply handles out of `replies`.
@@ -256,8 +316,9 @@ fn decode_from(
     source: Option<&Bytes>,
     replies: &mut [Option<RemoteReplier>],
 ) -> Result<(), CallError> {
+    offer_tasks_if_large(body.len());
     scope::begin_decoding(source, replies);
-    let decoded = run_large_if(body.len() > LARGE_SIZE, || read(place, body));
+    let decoded = read(place, body);
     scope::end_decoding(replies);
     decoded
 }

@@ -4,13 +4,14 @@ use bytes::Bytes;
 
 use super::erased::{Copier, Value, WirePlace, lend_place, take_filled};
 use super::evolution::repair::{self, Sites};
-use super::large::{LARGE_SIZE, run_large_if};
+use super::large::offer_tasks_if_large;
 use super::msgpack::decoder::Decoder;
 use super::msgpack::token::Reader;
 use super::parts::Payload;
 use super::payload::{Wire, read_with, write_value};
 use super::round_trip::trial::{Refusal, make_copy};
 use super::scope;
+use super::size_limit::{SizeLimit, bytes_within};
 use crate::call::CallError;
 use crate::effects::discarding;
 use crate::process::drop_silently;
@@ -21,7 +22,15 @@ use crate::process::drop_silently;
 /// # Errors
 /// [`CallError::Codec`] if the value can't be encoded, or if it would come back changed.
 pub fn encode_state<T: Wire>(value: &T) -> Result<Bytes, CallError> {
-    encode(value, lend_place::<T>)
+    encode(value, lend_place::<T>, usize::MAX)
+}
+
+/// Like [`encode_state`], but stops if the value has more than `limit` bytes.
+///
+/// # Errors
+/// [`CallError::TooLarge`], or those of [`encode_state`].
+pub fn encode_state_within<T: Wire>(value: &T, limit: usize) -> Result<Bytes, CallError> {
+    encode(value, lend_place::<T>, limit)
 }
 
 /// Checks that the result of [`encode_state`] can be decoded as a `T`.
@@ -45,27 +54,32 @@ pub fn decode_state<T: Wire>(bytes: &[u8]) -> Result<T, CallError> {
     }
 }
 
-fn encode(value: &dyn Value, copy: Copier) -> Result<Bytes, CallError> {
+fn encode(value: &dyn Value, copy: Copier, limit: usize) -> Result<Bytes, CallError> {
     let mut payload = Payload::EMPTY;
-    match write_value(&mut payload, value, || {}, Some(copy)) {
-        Ok(()) | Err(Refusal::Unreadable(_) | Refusal::Unknown) => Ok(payload.into_bytes()),
+    match write_value(
+        &mut payload,
+        value,
+        || {},
+        Some(copy),
+        SizeLimit::Bytes(limit),
+    ) {
+        Ok(()) | Err(Refusal::Unreadable(_) | Refusal::Unknown) => bytes_within(payload, limit),
+        Err(Refusal::TooLarge(excess)) => Err(excess.into()),
         Err(Refusal::Unwritable(cause)) => Err(CallError::Codec(cause)),
     }
 }
 
 fn check(bytes: &[u8], copy: Copier) -> Result<(), CallError> {
     let input = Reader::new(bytes);
-    let copied = run_large_if(bytes.len() > LARGE_SIZE, || {
-        make_copy(copy, &mut Decoder::new(input), &[], &mut |_, _| {})
-    });
+    offer_tasks_if_large(bytes.len());
+    let copied = make_copy(copy, &mut Decoder::new(input), &[], &mut |_, _| {});
     copied.map_err(|error| CallError::Codec(error.describe_decoding(input).into()))
 }
 
 fn decode(place: &mut dyn WirePlace, bytes: &[u8], copy: Copier) -> Result<(), CallError> {
+    offer_tasks_if_large(bytes.len());
     scope::begin_decoding(None, &mut []);
-    let decoded = run_large_if(bytes.len() > LARGE_SIZE, || {
-        read_or_repair(place, bytes, copy)
-    });
+    let decoded = read_or_repair(place, bytes, copy);
     scope::end_decoding(&mut []);
     decoded
 }

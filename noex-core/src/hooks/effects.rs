@@ -47,9 +47,12 @@ const CURRENT_MAX: usize = 65_536;
 pub enum CopiedReply {
     /// The encoded reply or the error that the caller gets.
     Sent(Result<Bytes, CallError>),
-    /// The reply can't be encoded, or could not be decoded again.
+    /// The reply can't be encoded, is too large, or could not be decoded again.
     Unencodable(CallError),
 }
+
+/// The maximum size of the encoded reply in a [`CopiedReply`], which is stored.
+pub const COPIED_REPLY_SIZE_MAX: usize = 256 << 10;
 
 /// A future that sends a cast. It may have to wait, but only for a limited time.
 type Cast = Contained<Pin<Box<dyn Future<Output = ()> + Send>>>;

@@ -8,11 +8,15 @@ use serde::ser::{self, Error as _, Serialize, Serializer};
 
 use super::tree::{Form, Group, Tree};
 use crate::call::CallError;
-use crate::codec::{Collection, DEPTH_MAX};
+use crate::codec::{Collection, DEPTH_MAX, SIZE_MARGIN};
+use crate::id::EncodedKey;
 
 /// The maximum number of nested parts of any kind. Options and newtypes are no levels, but they use
 /// the stack too.
 const PARTS_MAX: usize = 8 * DEPTH_MAX;
+
+/// The size at which recording stops. The exact size is checked when the key is encoded.
+const SIZE_MAX: usize = EncodedKey::SIZE_MAX + SIZE_MARGIN;
 
 /// An error shows this many steps of the path of its field.
 const STEPS_SHOWN: usize = 12;
@@ -51,6 +55,8 @@ struct Recorder {
     is_readable: bool,
     levels: usize,
     parts: usize,
+    /// A lower bound on the encoded size so far.
+    size: usize,
     is_plain: bool,
     /// Whether nothing was written since the last `Some`.
     is_after_some: bool,
@@ -64,12 +70,19 @@ impl Recorder {
             is_readable: matches!(form, Form::Readable),
             levels: 0,
             parts: 0,
+            size: 0,
             is_plain: true,
             is_after_some: false,
         }
     }
 
     fn finish(mut self, recorded: Result<(), Error>) -> Result<Tree, CallError> {
+        if self.size > SIZE_MAX {
+            return Err(CallError::TooLarge {
+                size: self.size,
+                limit: EncodedKey::SIZE_MAX,
+            });
+        }
         if let Err(error) = recorded {
             let path: String = self
                 .open
@@ -82,6 +95,16 @@ impl Recorder {
         }
         let (_root, mut children) = self.open.remove(0);
         Ok(children.pop().unwrap_or(Tree::Nil))
+    }
+
+    /// Counts `size` further bytes, before they are copied into a tree.
+    #[inline]
+    fn count(&mut self, size: usize) -> Result<(), Error> {
+        self.size += size;
+        if self.size > SIZE_MAX {
+            return Err(Error::custom("too large"));
+        }
+        Ok(())
     }
 
     #[inline]
@@ -191,8 +214,20 @@ impl<'a> Serializer for &'a mut Recorder {
         serialize_u32(value: u32) => Tree::Integer(value.into());
         serialize_u64(value: u64) => Tree::Integer(value.into());
         serialize_char(value: char) => Tree::Text(value.into());
-        serialize_str(value: &str) => Tree::Text(value.into());
-        serialize_bytes(value: &[u8]) => Tree::Bytes(value.into());
+    }
+
+    #[inline]
+    fn serialize_str(self, value: &str) -> Result<(), Error> {
+        self.count(value.len())?;
+        self.add(|| Tree::Text(value.into()));
+        Ok(())
+    }
+
+    #[inline]
+    fn serialize_bytes(self, value: &[u8]) -> Result<(), Error> {
+        self.count(value.len())?;
+        self.add(|| Tree::Bytes(value.into()));
+        Ok(())
     }
 
     fn serialize_i128(self, value: i128) -> Result<(), Error> {
@@ -352,6 +387,7 @@ impl Parts<'_> {
     #[inline]
     fn element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
         self.unordered += usize::from(self.group == Group::Set);
+        self.recorder.count(1)?;
         value.serialize(&mut *self.recorder)
     }
 
@@ -411,6 +447,7 @@ parts!(SerializeMap {
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
         // A struct with `flatten` writes its fields as entries, in a fixed order.
         self.unordered += usize::from(type_name::<T>() != "str");
+        self.recorder.count(1)?;
         self.recorder.open(Group::Entry)?;
         key.serialize(&mut *self.recorder)
     }

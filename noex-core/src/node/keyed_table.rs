@@ -54,6 +54,10 @@ pub trait EntityTable: Any + Send + Sync {
     #[doc(hidden)]
     fn is_full(&self, to: &KeyedId) -> bool;
 
+    /// Returns `true` if a message for `to` is known to go to another node.
+    #[doc(hidden)]
+    fn is_elsewhere(&self, node: &LocalNode, to: &KeyedId) -> bool;
+
     /// Returns the name of the protocol.
     fn name(&self) -> &'static str;
 
@@ -193,6 +197,15 @@ impl LocalNode {
             return true;
         }
         false
+    }
+
+    /// Returns `true` if a message for `target` may be delivered without leaving this node.
+    #[cold]
+    pub(crate) fn may_be_local(&self, target: &Target) -> bool {
+        match self.keyed_table_of(target) {
+            Some((table, id)) => !table.is_elsewhere(self, id),
+            None => target.creation() == self.creation(),
+        }
     }
 
     /// If `target` has a key that this node has to look up, returns its table and its id.

@@ -389,6 +389,18 @@ impl LocalNode {
         Arc::clone(self.0.routers.current())
     }
 
+    /// Returns the maximum size of an encoded message to the node `to`. Within a node, there is no
+    /// limit.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn message_size_max(&self, to: Creation) -> usize {
+        if to == self.creation() {
+            usize::MAX
+        } else {
+            self.borrow_router().message_size_max()
+        }
+    }
+
     /// Like [`router`](Self::router), but changes no reference count.
     #[doc(hidden)]
     #[must_use]

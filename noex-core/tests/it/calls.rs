@@ -119,7 +119,7 @@ async fn a_message_that_fails_to_decode_after_its_handle_is_a_codec_error() {
     let number = "no number".to_owned();
     send(&nodes[0], server.pid(), &Ask { reply, number });
     let error = future.await.unwrap_err();
-    assert!(matches!(error, CallError::Codec(_)), "{error:?}");
+    assert!(matches!(error, CallError::NotUnderstood(_)), "{error:?}");
     assert_eq!(
         (nodes[0].pending_calls(), nodes[1].calls_in_flight()),
         (0, 0)

@@ -27,7 +27,7 @@ pub const DISCARDED: &str = "a message was discarded while it was handled";
 pub const JOB_KINDS: &str = "noex.job:";
 
 /// The maximum size of a message, an entry, and the arguments, each step and the result of a job.
-pub(crate) const VALUE_BYTES_MAX: usize = 2 << 20;
+pub(crate) const VALUE_BYTES_MAX: usize = noex_gen_server::durable::VALUE_BYTES_MAX;
 
 /// The maximum size of a timer, a stored reply or a view. Release 0.1.5 stores no larger row at all.
 pub(crate) const ROW_BYTES_MAX: usize = timer_layout!(size_max);

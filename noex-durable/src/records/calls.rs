@@ -12,6 +12,7 @@ use noex_core::explorer::{self, Seen};
 use noex_core::sorted::SortedSet;
 use noex_core::{CallError, ExitReason};
 use noex_gen_server::durable::RequestId;
+use noex_gen_server::moving::cause_of;
 use parking_lot::Mutex;
 
 use super::Record;
@@ -255,7 +256,8 @@ fn collect_receipt(record: &Record, handling: &mut Handling, is_quiet: bool) {
         None => None,
         Some(CopiedReply::Sent(answer)) => Some(answer),
         Some(CopiedReply::Unencodable(error)) => {
-            let cause = format!("the reply to a call with an id can't be stored: {error}");
+            let cause = cause_of(&error);
+            let cause = format!("the reply to a call with an id can't be stored: {cause}");
             record.with_collected(|collected| collected.refuse(cause));
             return;
         }

@@ -17,8 +17,7 @@ use noex_gen_server::durable::{
     ActiveServers, BoxFuture, CastDigest, Change, CommitMark, Destination, Home, JobId, JobOptions,
     Keeper, LogSource, NOT_READ_ONLY, OwnWork, Prompted, RequestId,
 };
-use noex_gen_server::moving::cause_of;
-use noex_gen_server::versions::{EncodedState, Loaded, Storable, check_size};
+use noex_gen_server::versions::{EncodedState, Loaded, Storable};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -242,8 +241,7 @@ impl Record {
     }
 
     fn snapshot<'a>(&self, value: &'a dyn Storable) -> Result<Snapshot<'a>, String> {
-        let data = value.encode().map_err(|error| cause_of(&error))?;
-        check_size(&data)?;
+        let data = value.encode_for_commit()?;
         let hash = self.hasher.hash_one(&data);
         Ok(Snapshot { value, data, hash })
     }

@@ -8,7 +8,7 @@ use crate::backend::auxiliary::View;
 struct Number(u8);
 
 impl Storable for Number {
-    fn encode(&self) -> Result<Bytes, CallError> {
+    fn encode_within(&self, _limit: usize) -> Result<Bytes, CallError> {
         Ok(vec![self.0].into())
     }
 
@@ -17,7 +17,7 @@ impl Storable for Number {
     }
 
     fn in_written_format(&self) -> Result<EncodedState, CallError> {
-        self.to_store(self.encode()?)
+        self.to_store(self.encode_within(1)?)
     }
 
     fn stored_view(&self) -> Option<Result<View, String>> {
@@ -40,7 +40,7 @@ fn commit(record: &mut RecordState, state: u8) -> Option<Commit> {
     let value = Number(state);
     let snapshot = (!record.is_deleted()).then(|| Snapshot {
         value: &value,
-        data: value.encode().unwrap(),
+        data: value.encode_within(1).unwrap(),
         hash: state.into(),
     });
     if !record.needs_commit(snapshot.as_ref()) {

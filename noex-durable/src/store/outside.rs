@@ -208,7 +208,7 @@ impl Outside {
         R: Recipient,
         F: FnOnce(<R::Server as Durable>::Casts<'_>),
     {
-        let (to, data) = encode_message(&to, cast).map_err(StoreError::Codec)?;
+        let (to, data) = encode_message(&to, cast)?;
         if to.protocol.len() + to.key.0.len() > ADDRESS_BYTES_MAX {
             let cause = "the name of the message's receiver is too long";
             return Err(StoreError::Codec(cause.into()));

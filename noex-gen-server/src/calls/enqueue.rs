@@ -37,7 +37,7 @@ pub(crate) fn send_encoded<C: Wire>(
     mut message: Encoded,
     call: &C,
 ) -> Result<(), CallError> {
-    codec::encode_into(&mut message, node, target.creation(), call)?;
+    codec::encode_into(&mut message, node, target, call)?;
     node.send_message(target, message)
 }
 

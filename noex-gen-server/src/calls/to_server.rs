@@ -112,7 +112,7 @@ where
             self.build(exchange, CallEdge::remote(), node, caller).0
         };
         let mut message = exchange.message(protocol_of::<S>(), self.to.0.order());
-        codec::encode_into(&mut message, node, target.creation(), &call)?;
+        codec::encode_into(&mut message, node, target, &call)?;
         sending.send_encoded(node, target, message, self.to.0.can_move())
     }
 

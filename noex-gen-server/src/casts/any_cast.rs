@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 
 use noex_core::mailbox::{PushError, RoomClaim};
 use noex_core::process::Process;
-use noex_core::{CallError, Creation, Encoded, LocalNode, Target, TraceContext, codec};
+use noex_core::{CallError, Encoded, LocalNode, Target, TraceContext, codec};
 
 use super::Queueing;
 use crate::calls::any_dest::{AnyDest, Erased};
@@ -41,7 +41,7 @@ pub(crate) trait AnyCast {
     /// Returns the id of the server's protocol.
     fn protocol_id(&self) -> u64;
 
-    fn encode(&self, into: &mut Encoded, node: &LocalNode, to: Creation) -> Result<(), CallError>;
+    fn encode(&self, into: &mut Encoded, node: &LocalNode, to: &Target) -> Result<(), CallError>;
 
     /// Takes the message, together with an address that can be used later: the name, if it can move,
     /// and otherwise `place`.
@@ -296,7 +296,7 @@ impl<S: GenServer> AnyCast for Addressed<'_, S> {
     }
 
     #[inline]
-    fn encode(&self, into: &mut Encoded, node: &LocalNode, to: Creation) -> Result<(), CallError> {
+    fn encode(&self, into: &mut Encoded, node: &LocalNode, to: &Target) -> Result<(), CallError> {
         codec::encode_into(into, node, to, self.outgoing.message())
     }
 

@@ -251,7 +251,7 @@ impl Queueing {
         let mut encoded = cast.empty_message();
         encoded.flow.can_wait = true;
         encoded.trace = TraceContext::current();
-        cast.encode(&mut encoded, node, target.creation())?;
+        cast.encode(&mut encoded, node, target)?;
         if self.if_exists {
             let envelope = Envelope {
                 protocol: encoded.protocol,

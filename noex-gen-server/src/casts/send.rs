@@ -156,6 +156,6 @@ fn send_encoded(cast: &dyn AnyCast, node: &LocalNode, target: &Target) -> Result
     let trace = TraceContext::current();
     let mut encoded = cast.empty_message();
     encoded.trace = trace;
-    cast.encode(&mut encoded, node, target.creation())?;
+    cast.encode(&mut encoded, node, target)?;
     node.send_message(target, encoded)
 }

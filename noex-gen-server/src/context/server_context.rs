@@ -694,7 +694,7 @@ impl<S: GenServer> Context<S> {
         };
         let keeper = self.keeper();
         if let Some(cause) = keeper.unstorable() {
-            let error = CallError::unstorable(&cause);
+            let error = CallError::NotCommitted(cause.into());
             keeper.effects().discard_call(guard, error);
         }
     }

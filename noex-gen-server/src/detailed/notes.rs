@@ -29,7 +29,7 @@ impl Notes {
         match holder.filter(|holder| Some(*holder) != own) {
             Some(other) => self.reached = Some(other),
             // It may have waited here for another node.
-            None if error.is_not_executed() => {}
+            None if error.is_not_executed() && !error.is_not_understood() => {}
             None => self.reached = own,
         }
     }

@@ -8,12 +8,15 @@ use bytes::Bytes;
 use noex_core::{CallError, TraceContext};
 use parking_lot::Mutex;
 
-use super::cast_digest::{CastDigest, digest_of};
+use super::cast_digest::CastDigest;
 use super::every::warn_of_long_step;
 use super::location::key_of_name;
-use super::stored_cast::{encode_cast, encode_if_exists};
+use super::stored_cast::{encode_if_exists, encode_with_digest};
 use super::stored_series::encode_series;
-use super::{Change, Destination, Every, Keeper, WakeUp, is_durable, store_time, wake_up};
+use super::{
+    Change, Destination, Every, Keeper, StoreError, WakeUp, has_casts, is_durable, store_time,
+    wake_up,
+};
 use crate::hosting::moving::cause_of;
 use crate::{Address, At, Context, Dest, GenServer, Name};
 
@@ -331,18 +334,19 @@ impl<S: GenServer> Context<S> {
 /// Returns the receiver and the data of a message that is not a part of a handler's commit.
 ///
 /// # Errors
-/// Returns the cause if the message can't be stored.
+/// [`StoreError::TooLarge`] or [`StoreError::Codec`] if the message can't be stored.
 pub fn encode_message<R: Recipient>(
     to: &R,
     cast: impl FnOnce(<R::Server as Durable>::Casts<'_>),
-) -> Result<(Destination, Bytes), String> {
+) -> Result<(Destination, Bytes), StoreError> {
     const {
         assert!(
             is_durable::<R::Server>(),
             "the receiver of a durable message needs #[noex::server(durable)]"
         );
     }
-    let message = Mutex::new(Err("the closure has chosen no cast".into()));
+    let no_cast = StoreError::Codec("the closure has chosen no cast".into());
+    let message = Mutex::new(Err(no_cast));
     let target = Target::Server(to.destination());
     let delivery = Delivery::new(Sink::Caller(&message), target);
     cast(R::Server::casts(delivery));
@@ -483,7 +487,7 @@ pub struct Delivery<'a, S> {
 enum Sink<'a> {
     Commit(&'a dyn Keeper),
     /// The result of [`encode_message`].
-    Caller(&'a Mutex<Result<(Destination, Bytes), String>>),
+    Caller(&'a Mutex<Result<(Destination, Bytes), StoreError>>),
 }
 
 impl Sink<'_> {
@@ -491,7 +495,9 @@ impl Sink<'_> {
         match (self, change) {
             (Self::Commit(keeper), change) => keeper.change(change),
             (Self::Caller(result), Change::Message(to, data, _)) => *result.lock() = Ok((to, data)),
-            (Self::Caller(result), Change::Invalid(cause)) => *result.lock() = Err(cause),
+            (Self::Caller(result), Change::Invalid(cause)) => {
+                *result.lock() = Err(StoreError::Codec(cause))
+            }
             (Self::Caller(_), _) => unreachable!("only a handler sets timers"),
         }
     }
@@ -540,11 +546,13 @@ impl<'a, S: GenServer> Delivery<'a, S> {
             // Its trace would never end.
             Target::Series { .. } => None,
         };
-        let digest = match self.sink {
-            Sink::Commit(keeper) if keeper.uses_digests() => digest_of(&cast),
-            Sink::Commit(_) | Sink::Caller(_) => CastDigest::default(),
+        let uses_digest = matches!(self.sink, Sink::Commit(keeper) if keeper.uses_digests());
+        let (mut encoded, digest) = if has_casts::<S>() {
+            encode_with_digest(cast, trace.as_ref(), uses_digest)
+        } else {
+            let error = CallError::Codec("its receiver has no casts".into());
+            (Err(error), CastDigest::default())
         };
-        let mut encoded = encode_cast::<S>(cast, trace.as_ref());
         if self.if_exists {
             encoded = encoded.and_then(encode_if_exists);
         }
@@ -553,7 +561,21 @@ impl<'a, S: GenServer> Delivery<'a, S> {
 }
 
 impl Target {
-    fn send(self, sink: &Sink<'_>, kind: &str, encoded: Result<Bytes, String>, digest: CastDigest) {
+    fn send(
+        self,
+        sink: &Sink<'_>,
+        kind: &str,
+        encoded: Result<Bytes, CallError>,
+        digest: CastDigest,
+    ) {
+        if let Sink::Caller(result) = sink
+            && let Err(CallError::TooLarge { size, limit }) = encoded
+        {
+            *result.lock() = Err(StoreError::TooLarge { size, limit });
+            return;
+        }
+
+        let encoded = encoded.map_err(|error| cause_of(&error));
         let invalid_timer = |cause| Change::Invalid(format!("a timer can't be stored: {cause}"));
         let invalid_message = |cause: String| {
             Change::Invalid(format!("a message for {kind} can't be stored: {cause}"))

@@ -53,7 +53,8 @@ pub use server_type::{
 };
 pub use store_error::StoreError;
 pub use stored_cast::{
-    NOT_DECODED, check_cast, decode_stored, encode_stored, stored_cast_of, trace_of,
+    NOT_DECODED, VALUE_BYTES_MAX, check_cast, decode_stored, encode_stored, stored_cast_of,
+    trace_of,
 };
 pub use stored_cast::{encode_if_exists, has_if_exists};
 pub use stored_series::schedule_of;

@@ -4,9 +4,9 @@ use std::fmt;
 
 use noex_core::{TraceContext, Wire};
 
-use super::cast_digest::{CastDigest, digest_of};
-use super::stored_cast::encode_stored;
+use super::stored_cast::encode_with_digest;
 use super::{Change, JobId, JobOptions, Keeper};
+use crate::hosting::moving::cause_of;
 use crate::{Context, GenServer};
 
 /// Methods for background jobs. See `noex::job` for an example.
@@ -86,13 +86,11 @@ impl NewJob<'_> {
     /// Adds the job to the commit of the running handler.
     pub fn start(self, function: &JobOptions, arguments: impl Wire) -> JobId {
         let name = function.name;
-        let digest = if self.0.uses_digests() {
-            digest_of(&arguments)
-        } else {
-            CastDigest::default()
-        };
-        let encoded = encode_stored(arguments, TraceContext::current().as_ref())
-            .map_err(|cause| format!("the job `{name}` can't be stored: {cause}"));
+        let trace = TraceContext::current();
+        let (encoded, digest) =
+            encode_with_digest(arguments, trace.as_ref(), self.0.uses_digests());
+        let encoded = encoded
+            .map_err(|error| format!("the job `{name}` can't be stored: {}", cause_of(&error)));
         self.0.add_job(function, encoded, digest)
     }
 }

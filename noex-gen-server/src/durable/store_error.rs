@@ -32,9 +32,9 @@ pub enum StoreError {
     #[error("{0}")]
     Codec(String),
     /// A message exceeds the size limit, and was not stored.
-    #[error("a message of {size} bytes is over the limit of {limit}")]
+    #[error("a message of at least {size} bytes is over the limit of {limit}")]
     TooLarge {
-        /// The size of the encoded message, in bytes.
+        /// The size in bytes, as far as the message was encoded.
         size: usize,
         /// The maximum size.
         limit: usize,

@@ -6,14 +6,17 @@ use bytes::Bytes;
 use noex_core::codec::by_table::{
     FieldSlot, Fields, FromFields, Names, Source, read_struct, take_filled,
 };
-use noex_core::codec::{check_state, decode_state, decode_value, encode_state, encode_value};
+use noex_core::codec::{
+    check_state, decode_state, decode_value, encode_state_within, encode_value,
+};
 use noex_core::effects::discarding;
 use noex_core::process::catch;
 use noex_core::{CallError, TraceContext, Wire};
 use serde::ser::SerializeStruct;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{has_casts, schedule_of};
+use super::cast_digest::{CastDigest, digest_of};
+use super::schedule_of;
 use crate::GenServer;
 use crate::hosting::moving::cause_of;
 
@@ -96,9 +99,9 @@ pub fn has_if_exists(data: &[u8]) -> bool {
 ///
 /// # Errors
 /// If the result is over the limits of the codec.
-pub fn encode_if_exists(stored: Bytes) -> Result<Bytes, String> {
+pub fn encode_if_exists(stored: Bytes) -> Result<Bytes, CallError> {
     let if_exists = true;
-    encode_value(&Conditional { if_exists, stored }).map_err(|error| cause_of(&error))
+    encode_value(&Conditional { if_exists, stored })
 }
 
 /// Returns `true` if the first field of `data` is `cast`. This saves most rows a second decoding.
@@ -106,32 +109,58 @@ pub(super) fn is_plain_cast(data: &[u8]) -> bool {
     matches!(data, [_map, 0xa4, b'c', b'a', b's', b't', ..])
 }
 
-pub(super) fn encode_cast<S: GenServer>(
-    cast: S::Cast,
-    trace: Option<&TraceContext>,
-) -> Result<Bytes, String> {
-    if !has_casts::<S>() {
-        return Err("its receiver has no casts".into());
-    }
-    encode_stored(cast, trace)
-}
+/// The maximum size of a message, a log entry, and a job's arguments, steps and result.
+pub const VALUE_BYTES_MAX: usize = 2 << 20;
 
 /// Encodes a cast, or the arguments of a job.
 ///
 /// # Errors
-/// The cause, if the value can't be encoded, or could not be decoded again.
+/// The cause, if the value is too large, can't be encoded, or could not be decoded again.
 pub fn encode_stored<C: Wire>(cast: C, trace: Option<&TraceContext>) -> Result<Bytes, String> {
-    let trace = StoredTrace::of(trace);
-    let stored = StoredCast { cast, trace };
-    checked(encode_state(&stored), check_state::<StoredCast<C>>)
+    let encoded = StoredCast::new(cast, trace).encode();
+    encoded.map_err(|error| cause_of(&error))
+}
+
+/// Like [`encode_stored`], and also returns the digest if the commit `uses_digest`.
+pub(super) fn encode_with_digest<C: Wire>(
+    cast: C,
+    trace: Option<&TraceContext>,
+    uses_digest: bool,
+) -> (Result<Bytes, CallError>, CastDigest) {
+    let stored = StoredCast::new(cast, trace);
+    let encoded = stored.encode();
+    // The digest has no size limit of its own, so it comes second.
+    let digest = if uses_digest && encoded.is_ok() {
+        digest_of(&stored.cast)
+    } else {
+        CastDigest::default()
+    };
+    (encoded, digest)
+}
+
+impl<C: Wire> StoredCast<C> {
+    fn new(cast: C, trace: Option<&TraceContext>) -> Self {
+        let trace = StoredTrace::of(trace);
+        Self { cast, trace }
+    }
+
+    fn encode(&self) -> Result<Bytes, CallError> {
+        checked(
+            encode_state_within(self, VALUE_BYTES_MAX),
+            check_state::<Self>,
+        )
+    }
 }
 
 fn checked(
     encoded: Result<Bytes, CallError>,
     check: fn(&[u8]) -> Result<(), CallError>,
-) -> Result<Bytes, String> {
-    let data = encoded.map_err(|error| cause_of(&error))?;
-    check(&data).map_err(|error| format!("it could not be decoded again: {}", cause_of(&error)))?;
+) -> Result<Bytes, CallError> {
+    let data = encoded?;
+    if let Err(error) = check(&data) {
+        let cause = format!("it could not be decoded again: {}", cause_of(&error));
+        return Err(CallError::Codec(cause.into()));
+    }
     Ok(data)
 }
 
@@ -283,7 +312,7 @@ mod tests {
     #[test]
     fn the_trace_of_a_row_is_read_with_or_without_its_rest() {
         let parent = format!("00-{:032}-{:016}-01", 1, 2);
-        let read = |row| trace_of(&encode_state(&row).unwrap());
+        let read = |row| trace_of(&noex_core::codec::encode_state(&row).unwrap());
         let plain = read(json!({ "cast": { "Add": [1] }, "trace": parent }));
         assert_eq!(plain.unwrap().parent(), parent.parse().ok());
         let whole = read(json!({ "cast": 1, "trace": parent, "trace_rest": "0\n\na=1" }));

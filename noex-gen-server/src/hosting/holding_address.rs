@@ -12,6 +12,9 @@ use crate::casts::into_cast;
 use crate::hosting::mail::{EncodedLater, Mail};
 use crate::{GenServer, Request};
 
+/// A cast of this size fills the queues of a table, so a larger one is not measured to its end.
+const MEASURED_SIZE_MAX: usize = 16 << 20;
+
 /// Keeps messages until their servers can take them. Implemented by noex-placement.
 pub trait HoldMail: Send + Sync {
     /// Queues `mail` after the other messages for `to`.
@@ -91,8 +94,9 @@ impl Unplaced {
         is_accepted: bool,
     ) -> Result<(), (S::Cast, CallError)> {
         // No caller waits for a cast, so only its size limits the memory of the queue.
-        let size = match codec::encode_value(&cast) {
+        let size = match codec::encode_value_within(&cast, MEASURED_SIZE_MAX) {
             Ok(encoded) => encoded.len(),
+            Err(CallError::TooLarge { size, .. }) => size,
             Err(_only_local) => size_of::<Request<S>>(),
         };
         let request = Request::<S>::cast(cast, TraceContext::current());

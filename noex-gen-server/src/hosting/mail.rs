@@ -9,7 +9,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use noex_core::call::CallGuard;
+use noex_core::call::{CallGuard, ReplyAddress};
 use noex_core::flow::Order;
 use noex_core::mailbox::{Incoming, PushError};
 use noex_core::process::{Contained, FindError, current_pid, refuse};
@@ -121,11 +121,16 @@ pub trait AnyRequest: Any + Send {
     /// Returns the guard of a call, or `None` for a cast.
     fn guard(&self) -> Option<CallGuard>;
 
-    /// Encodes the request into `message`.
+    /// Encodes the request into `message`, unless it is far over `limit`.
     ///
     /// # Errors
     /// [`CallError`] if it can't be encoded.
-    fn encode(&self, node: &LocalNode, message: &mut Encoded) -> Result<(), CallError>;
+    fn encode(
+        &self,
+        node: &LocalNode,
+        message: &mut Encoded,
+        limit: usize,
+    ) -> Result<(), CallError>;
 
     /// Moves the request to the mailbox of `pid`.
     ///
@@ -156,13 +161,18 @@ impl<S: GenServer> AnyRequest for Undelivered<S> {
         }
     }
 
-    fn encode(&self, node: &LocalNode, message: &mut Encoded) -> Result<(), CallError> {
+    fn encode(
+        &self,
+        node: &LocalNode,
+        message: &mut Encoded,
+        limit: usize,
+    ) -> Result<(), CallError> {
         // The reply handles are redirected when the message is sent.
-        let me = node.creation();
-        match request_in(self).as_plain() {
-            Plain::Call(call, _) => codec::encode_into(message, node, me, call),
-            Plain::Cast(cast) => codec::encode_into(message, node, me, cast),
-        }
+        let encoded = match request_in(self).as_plain() {
+            Plain::Call(call, _) => codec::encode_within(node, call, limit),
+            Plain::Cast(cast) => codec::encode_within(node, cast, limit),
+        };
+        fill(message, encoded)
     }
 
     fn push(&mut self, node: &LocalNode, pid: Pid) -> Result<(), FindError> {
@@ -178,6 +188,16 @@ impl<S: GenServer> AnyRequest for Undelivered<S> {
             }
         }
     }
+}
+
+fn fill(
+    message: &mut Encoded,
+    encoded: Result<(codec::Payload, Vec<ReplyAddress>), CallError>,
+) -> Result<(), CallError> {
+    let (payload, replies) = encoded?;
+    message.payload = payload;
+    message.replies = replies.into();
+    Ok(())
 }
 
 #[expect(
@@ -273,13 +293,14 @@ impl Mail {
     /// Encodes the request, unless it is encoded. This runs code of the user.
     ///
     /// # Errors
-    /// [`CallError`] if the request can't be encoded. Its calls have then failed with this error.
-    pub fn encode(self, node: &LocalNode) -> Result<Self, CallError> {
+    /// [`CallError`] if the request can't be encoded, or is far over `limit`. Its calls have then
+    /// failed with this error.
+    pub fn encode(self, node: &LocalNode, limit: usize) -> Result<Self, CallError> {
         let Form::Local(local) = self.form else {
             return Ok(self);
         };
         let mut message = local.header();
-        if let Err(error) = local.unencoded.request.encode(node, &mut message) {
+        if let Err(error) = local.unencoded.request.encode(node, &mut message, limit) {
             refuse(local.unencoded, local.timeout.is_some(), &error);
             return Err(error);
         }

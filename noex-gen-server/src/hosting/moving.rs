@@ -7,6 +7,7 @@ use bytes::Bytes;
 use noex_core::call::dropping_state;
 use noex_core::codec::preserve;
 use noex_core::explorer::{self, Data, Seen};
+use noex_core::id::EncodedKey;
 use noex_core::mailbox::Info;
 use noex_core::process::Contained;
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report};
@@ -48,6 +49,9 @@ fn with_format(EncodedState { format, data }: EncodedState) -> Bytes {
 pub fn cause_of(error: &CallError) -> String {
     match error {
         CallError::Codec(cause) => cause.to_string(),
+        CallError::TooLarge { size, limit } if *limit != EncodedKey::SIZE_MAX => {
+            format!("a value of at least {size} bytes is over the limit of {limit}")
+        }
         other => other.to_string(),
     }
 }
@@ -142,7 +146,7 @@ impl State {
     /// Encodes the state for another node.
     ///
     /// # Errors
-    /// [`CallError::Codec`] if the state can't be encoded.
+    /// [`CallError::Codec`] if the state can't be encoded, or [`CallError::TooLarge`].
     pub fn encode(&self) -> Result<Bytes, CallError> {
         self.0.encode()
     }

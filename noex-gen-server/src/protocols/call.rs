@@ -225,7 +225,7 @@ fn send<P: Protocol + ?Sized>(
             let kind = &const { CallType::of_protocol::<P>() };
             let (call, _guard) = exchange.build(parts, kind, CallEdge::remote(), &node, caller);
             let mut message = exchange.message(protocol_of::<Remote<P>>(), Order::Plain);
-            codec::encode_into(&mut message, &node, target.creation(), &call)?;
+            codec::encode_into(&mut message, &node, &target, &call)?;
             exchange.set_waiting(node.send_or_wait(&target, message)?);
             Ok(())
         }

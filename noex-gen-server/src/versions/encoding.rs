@@ -20,6 +20,9 @@ use crate::hosting::moving::cause_of;
 /// The maximum size of the encoded state of a durable server.
 const STATE_SIZE_MAX: usize = 1 << 20;
 
+/// No node accepts a larger state of a server that moves.
+const MOVING_SIZE_MAX: usize = 1 << 30;
+
 /// The servers that have logged a failure of their migration to an older format. It can fail at each
 /// write.
 static WARNED: Mutex<SortedSet<TypeId>> = Mutex::new(SortedSet::new());
@@ -93,9 +96,9 @@ fn decode_old<S: GenServer>(format: u32, data: &[u8]) -> Option<Result<Box<S>, C
 /// Encodes a state in the older format of its migration if that loses nothing, and else in its own.
 ///
 /// # Errors
-/// [`CallError::Codec`] if the state can't be encoded.
+/// [`CallError::Codec`] if the state can't be encoded, [`CallError::TooLarge`] if it can't move.
 pub fn encode<S: GenServer>(state: &S) -> Result<EncodedState, CallError> {
-    match state.encode() {
+    match state.encode_within(MOVING_SIZE_MAX) {
         Ok(own) => Ok(choose_format(state, own)),
         Err(error) => Err(error),
     }
@@ -138,19 +141,21 @@ fn describe(format: u32, own: u32) -> String {
 pub fn check_size(own: &[u8]) -> Result<(), String> {
     match own.len() {
         ..=STATE_SIZE_MAX => Ok(()),
-        size => Err(format!(
-            "it has {size} bytes, and the limit is 1 MiB; split it into several entities"
-        )),
+        size => Err(too_large(size)),
     }
+}
+
+fn too_large(size: usize) -> String {
+    format!("it has at least {size} bytes, and the limit is 1 MiB; split it into several entities")
 }
 
 /// The state of a durable server, independent of its type.
 pub trait Storable: Any + Send {
-    /// Encodes the state in its own format.
+    /// Encodes the state in its own format, in at most `limit` bytes.
     ///
     /// # Errors
-    /// [`CallError::Codec`] if that fails.
-    fn encode(&self) -> Result<Bytes, CallError>;
+    /// [`CallError::TooLarge`] or [`CallError::Codec`] if that fails.
+    fn encode_within(&self, limit: usize) -> Result<Bytes, CallError>;
 
     /// Returns what is stored for the result of `encode`.
     ///
@@ -168,6 +173,29 @@ pub trait Storable: Any + Send {
     fn stored_view(&self) -> Option<Result<View, String>>;
 }
 
+impl dyn Storable {
+    /// Encodes the state in its own format, whatever its size. A state must load even if a
+    /// migration makes it too large.
+    ///
+    /// # Errors
+    /// [`CallError::Codec`] if that fails.
+    pub fn encode(&self) -> Result<Bytes, CallError> {
+        self.encode_within(usize::MAX)
+    }
+
+    /// Encodes the state in its own format, for a commit.
+    ///
+    /// # Errors
+    /// The cause, if the state is too large or can't be encoded.
+    pub fn encode_for_commit(&self) -> Result<Bytes, String> {
+        match self.encode_within(STATE_SIZE_MAX) {
+            Ok(own) => Ok(own),
+            Err(CallError::TooLarge { size, .. }) => Err(too_large(size)),
+            Err(error) => Err(cause_of(&error)),
+        }
+    }
+}
+
 impl<S: GenServer> Storable for S {
     fn stored_view(&self) -> Option<Result<View, String>> {
         match S::STATE_CODEC {
@@ -182,9 +210,9 @@ impl<S: GenServer> Storable for S {
         encode(self)
     }
 
-    fn encode(&self) -> Result<Bytes, CallError> {
+    fn encode_within(&self, limit: usize) -> Result<Bytes, CallError> {
         match S::STATE_CODEC {
-            Some(codec) => (codec.encode)(self),
+            Some(codec) => (codec.encode)(self, limit),
             None => Err(not_movable()),
         }
     }

@@ -14,7 +14,7 @@ use crate::durable::{HasLog, HasView, View, view_of};
 /// Encodes and decodes the state of a server; see
 /// [`GenServer::STATE_CODEC`](crate::GenServer::STATE_CODEC).
 pub struct StateCodec<S> {
-    pub(super) encode: fn(&S) -> Result<Bytes, CallError>,
+    pub(super) encode: fn(&S, usize) -> Result<Bytes, CallError>,
     pub(super) decode: fn(&[u8]) -> Result<S, CallError>,
     pub(super) check: fn(&[u8]) -> Result<(), CallError>,
     /// An array of migrations. Its type is erased, because this struct would else need `S: 'static`.
@@ -45,7 +45,7 @@ impl<S: Wire> StateCodec<S> {
     /// Encodes the state in the same way as a message, using the state's `Serialize` and
     /// `Deserialize` implementations.
     pub const SERDE: Self = Self {
-        encode: codec::encode_state,
+        encode: codec::encode_state_within,
         decode: codec::decode_state,
         check: codec::check_state::<S>,
         migrations: &(),

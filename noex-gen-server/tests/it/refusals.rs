@@ -100,13 +100,16 @@ async fn local_and_remote_servers_of_another_type_reject_calls() {
 }
 
 #[tokio::test]
-async fn invalid_bytes_are_a_codec_error_and_do_no_harm() {
+async fn invalid_bytes_are_not_understood_and_do_no_harm() {
     let (_net, nodes) = Net::of(2);
     let (server, _) = Probe::on(&nodes[1]).await;
     on(&nodes[0], async {
         let call = Impostor::call(server.pid(), |reply| (reply, "what".into()));
         let outcome = call.await;
-        assert!(matches!(outcome, Err(CallError::Codec(_))), "{outcome:?}");
+        assert!(
+            matches!(outcome, Err(CallError::NotUnderstood(_))),
+            "{outcome:?}"
+        );
         Impostor::cast(server.pid(), ()).unwrap();
         assert_eq!(Probe::call(server.pid(), Ask::Sum).await, Ok(0));
     })

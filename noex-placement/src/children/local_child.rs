@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::table::{courier_of, forward, forward_calls, id_of, kept_on};
-use crate::courier::{Carried, Key, Problem};
+use crate::courier::{CONTROL_SIZE_MAX, Carried, Key, Problem};
 use crate::host::Fate;
 use crate::named_children::NamedChildren;
 use crate::start_limits::FAILED_STARTS_MAX;
@@ -383,7 +383,7 @@ fn encode_mail(node: &LocalNode, waiting: Vec<Mail>) -> Vec<Mail> {
     let mut encoded = Vec::new();
     for mail in waiting {
         let is_call = mail.is_call();
-        match mail.encode(node) {
+        match mail.encode(node, CONTROL_SIZE_MAX) {
             Ok(mail) => encoded.push(mail),
             Err(_told_to_the_caller) if is_call => {}
             Err(error) => courier_of(node).count(node, Problem::dropped_cast(&error)),

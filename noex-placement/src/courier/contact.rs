@@ -13,7 +13,7 @@ use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::{CallError, Creation, Encoded, LocalNode, RouteError, Signal, Target, task};
 use tokio::time::sleep;
 
-use super::channel::{Channel, Credit};
+use super::channel::{CONTROL_SIZE_MAX, Channel, Credit};
 use super::queue::CREDIT_DELAY;
 use super::worker::Event;
 use super::{Answer, Carried, Contact, Control, Courier, Held, Key, Request, Way};
@@ -98,7 +98,7 @@ impl Courier {
     /// Queues a call or a cast as a control message. If it is not encoded, this runs code of the
     /// user.
     pub(crate) fn send_mail(&self, node: &LocalNode, peer: Creation, held: Held, way: Way) {
-        let Some(Held { to, mail, .. }) = self.encode(node, held) else {
+        let Some(Held { to, mail, .. }) = self.encode(node, held, CONTROL_SIZE_MAX) else {
             return;
         };
         let mut message = mail.into_message();

@@ -59,7 +59,7 @@ impl Courier {
             flush.unencoded.push((key, VecDeque::new()));
         }
         for (key, items) in flush.unencoded {
-            let items = self.encode_all(node, items);
+            let items = self.encode_all(node, items, node.borrow_router().message_size_max());
             self.with_route(slot, name, |route| {
                 route.queues.entry(key).or_default().give_back(items);
             });
@@ -69,9 +69,9 @@ impl Courier {
     }
 
     /// Encodes a request. If that fails, fails the request. This runs code of the user.
-    pub(crate) fn encode(&self, node: &LocalNode, held: Held) -> Option<Held> {
+    pub(crate) fn encode(&self, node: &LocalNode, held: Held, limit: usize) -> Option<Held> {
         let is_call = held.mail.is_call();
-        match held.encode(node) {
+        match held.encode(node, limit) {
             Ok(held) => return Some(held),
             Err(_told_to_the_caller) if is_call => {}
             Err(error) => self.count(node, Problem::dropped_cast(&error)),
@@ -79,10 +79,15 @@ impl Courier {
         None
     }
 
-    pub(crate) fn encode_all(&self, node: &LocalNode, items: VecDeque<Held>) -> VecDeque<Held> {
+    pub(crate) fn encode_all(
+        &self,
+        node: &LocalNode,
+        items: VecDeque<Held>,
+        limit: usize,
+    ) -> VecDeque<Held> {
         items
             .into_iter()
-            .filter_map(|held| self.encode(node, held))
+            .filter_map(|held| self.encode(node, held, limit))
             .collect()
     }
 

@@ -91,8 +91,8 @@ impl Held {
     }
 
     /// Replaces the message by its encoded form.
-    pub(super) fn encode(self, node: &LocalNode) -> Result<Self, CallError> {
-        let mail = self.mail.encode(node)?;
+    pub(super) fn encode(self, node: &LocalNode, limit: usize) -> Result<Self, CallError> {
+        let mail = self.mail.encode(node, limit)?;
         Ok(Self { mail, ..self })
     }
 

@@ -15,6 +15,11 @@ pub(crate) trait Seats: Send + Sync + 'static {
     /// Returns the node that takes the messages for an item. `None` while the item moves.
     fn holder(&self, slot: u16, name: &[u8]) -> Option<Creation>;
 
+    /// Returns `false` if this node is known to run no items.
+    fn may_be_host(&self) -> bool {
+        true
+    }
+
     /// Returns `true` if this node takes the messages for an item.
     fn is_open(&self, node: &LocalNode, slot: u16, name: &[u8]) -> bool;
 

@@ -331,6 +331,13 @@ impl<S: Seats> EntityTable for Courier<S> {
         self.erased().is_full_for(to)
     }
 
+    fn is_elsewhere(&self, node: &LocalNode, to: &KeyedId) -> bool {
+        match self.seats.holder(to.slot, self.erased().name_of(to)) {
+            Some(holder) => holder != node.creation(),
+            None => !self.seats.may_be_host(),
+        }
+    }
+
     fn name(&self) -> &'static str {
         self.name
     }

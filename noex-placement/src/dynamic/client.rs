@@ -6,12 +6,14 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use noex_core::codec::encode_value;
+use noex_core::codec::encode_value_within;
 use noex_core::{CallError, Pid, Wire};
 use noex_supervisor::supervisor::{RestartChildError, StartChildError, TerminateChildError};
 
 use super::info::DynamicChildInfo;
 use super::operation::Operation;
+
+const ARGS_SIZE_MAX: usize = 16 << 10;
 
 /// Longer than the time limit of an `init`, so that its failure is reported as such.
 const DEFAULT_TIMEOUT: Duration = Duration::from_mins(1);
@@ -127,7 +129,7 @@ impl<A: Wire> DynamicChildren<A> {
     ///   Each child takes up the size of its ID and arguments, plus 48 bytes. The limit is lower if
     ///   the nodes' `message_size_max` is below 1 MiB.
     pub async fn start_child(&self, id: impl AsRef<str>, args: A) -> Result<Pid, StartChildError> {
-        let args = encode_value(&args)?;
+        let args = encode_value_within(&args, ARGS_SIZE_MAX)?;
         let id = id.as_ref().into();
         Box::pin(self.operation()?.start(id, args)).await
     }

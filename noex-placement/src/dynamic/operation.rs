@@ -21,8 +21,6 @@ use super::names::{coordinator_name, helper_name, item_of};
 use super::page::{ChildId, Tag};
 use super::replica::{RETRY_DELAY, Replica};
 
-const ARGS_SIZE_MAX: usize = 16 << 10;
-
 /// The limit of the registry.
 const NAME_SIZE_MAX: usize = 255;
 
@@ -61,11 +59,6 @@ impl Operation {
     pub(super) async fn start(self, id: ChildId, args: Bytes) -> Result<Pid, StartChildError> {
         if !self.is_valid(&id) {
             return Err(StartError::InvalidName.into());
-        }
-        if args.len() > ARGS_SIZE_MAX {
-            let size = args.len();
-            let limit = ARGS_SIZE_MAX;
-            return Err(CallError::TooLarge { size, limit }.into());
         }
 
         loop {

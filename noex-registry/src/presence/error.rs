@@ -18,9 +18,9 @@ pub enum PresenceError {
     )]
     NoNode,
     /// The encoded value is larger than 1 KiB.
-    #[error("the value has {size} bytes, and the limit is {limit}")]
+    #[error("the value has at least {size} bytes, and the limit is {limit}")]
     TooLarge {
-        /// The size of the encoded value in bytes.
+        /// The size in bytes, as far as the value was encoded.
         size: usize,
         /// The maximum size in bytes.
         limit: usize,

@@ -4,10 +4,10 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use noex_core::codec::{check_state, encode_state, text_of};
+use noex_core::codec::{check_state, encode_state_within, text_of};
 use noex_core::explorer::tell_of_group;
 use noex_core::mailbox::Info;
-use noex_core::{ExitReason, LocalNode, Pid, Wire, effects};
+use noex_core::{CallError, ExitReason, LocalNode, Pid, Wire, effects};
 use noex_gen_server::{Context, Flow, GenServer};
 
 use super::PresenceError;
@@ -169,12 +169,10 @@ pub(super) fn registry_for(group: &str) -> Result<(LocalNode, Arc<Registry>), Pr
 }
 
 fn encode<T: Wire>(value: &T) -> Result<Bytes, PresenceError> {
-    let bytes = encode_state(value).map_err(PresenceError::Codec)?;
-    let size = bytes.len();
-    let limit = VALUE_SIZE_MAX;
-    if size > limit {
-        return Err(PresenceError::TooLarge { size, limit });
-    }
+    let bytes = encode_state_within(value, VALUE_SIZE_MAX).map_err(|error| match error {
+        CallError::TooLarge { size, limit } => PresenceError::TooLarge { size, limit },
+        other => PresenceError::Codec(other),
+    })?;
     check_state::<T>(&bytes).map_err(PresenceError::Codec)?;
     // The copy has no spare capacity.
     Ok(Bytes::copy_from_slice(&bytes))

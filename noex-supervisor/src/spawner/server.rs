@@ -129,7 +129,7 @@ impl Spawner {
             None => return Err(StartError::Node(CallError::NoConnection { sent: false })),
         };
         let protocol = S::protocol().to_owned();
-        let args = encode_args(&args).map_err(StartError::Node)?;
+        let args = encode_args(&args, node.message_size_max(creation)).map_err(StartError::Node)?;
         let started = Self::call(SpawnerOf { node, creation }, |reply| SpawnerCall::Start {
             protocol,
             args,

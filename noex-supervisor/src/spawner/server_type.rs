@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use noex_core::codec::{decode_value, encode_state};
+use noex_core::codec::{decode_value, encode_state_within};
 use noex_core::{CallError, LocalNode, Pid, Wire};
 use noex_gen_server::{GenServer, Start, StartError};
 use noex_registry::Global;
@@ -93,8 +93,8 @@ fn start_child<S: RemoteStart>(node: &LocalNode, request: &ChildRequest) -> Prep
 }
 
 /// Encodes arguments in the same format as messages: MessagePack with named fields.
-pub(crate) fn encode_args<T: Wire>(args: &T) -> Result<Vec<u8>, CallError> {
-    encode_state(args).map(Vec::from)
+pub(crate) fn encode_args<T: Wire>(args: &T, limit: usize) -> Result<Vec<u8>, CallError> {
+    encode_state_within(args, limit).map(Vec::from)
 }
 
 fn decode_args<T: Wire>(bytes: &[u8]) -> Result<T, CallError> {
@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn arguments_that_are_no_arguments_are_refused() {
-        let bytes = encode_args(&"text".to_owned()).unwrap();
+        let bytes = encode_args(&"text".to_owned(), usize::MAX).unwrap();
         assert!(matches!(
             decode_args::<u32>(&bytes),
             Err(CallError::Codec(_))

@@ -144,7 +144,8 @@ impl ChildSpec {
     ) -> Self {
         const PLACED: &str = "a distributed supervisor chooses the nodes of its children: use \
                               `ChildSpec::new`, or put the remote child under a `Supervisor`";
-        let encoded = encode_args(&args);
+        // The child may run on this node, where its arguments have no limit.
+        let encoded = encode_args(&args, usize::MAX);
         drop(args);
 
         // Only a distributed supervisor calls this closure.

@@ -137,10 +137,14 @@ impl Run {
 
     /// Returns advice for a scenario that has not expected a call to fail.
     fn advice(&self) -> Option<&'static str> {
-        use CallError::{Codec, Exited, NoConnection, NoProcess, Timeout, WrongServer};
+        use CallError::{
+            Codec, Exited, NoConnection, NoProcess, NotUnderstood, Timeout, WrongServer,
+        };
         let has_outage = self.plan.faults.iter().any(|fault| fault.harm.is_outage());
         let error = self.last_error.as_ref()?;
-        if matches!(error, Codec(_) | WrongServer) || self.versions.has_broken_rule() {
+        if matches!(error, Codec(_) | NotUnderstood(_) | WrongServer)
+            || self.versions.has_broken_rule()
+        {
             return None;
         }
         if !self.sight.has(Used::DurableServer) {

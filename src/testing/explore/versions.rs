@@ -66,9 +66,7 @@ impl Versions {
         match error {
             _ if self.hosts.is_empty() => {}
             CallError::Forwarded(cause) if self.broken.is_empty() => self.handle_call_error(cause),
-            CallError::Codec(cause) if !error.is_not_understood() => {
-                self.broken = rules::of_value(cause);
-            }
+            CallError::Codec(cause) => self.broken = rules::of_value(cause),
             _ => {}
         }
     }

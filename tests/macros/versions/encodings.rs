@@ -129,7 +129,7 @@ async fn a_call_that_is_cut_short_is_not_understood() {
     for bytes in [COUNT, BOTH, WAIT, count] {
         for (to, len) in (0..bytes.len()).flat_map(|len| [(old, len), (new, len)]) {
             let error = net.run_on("c", call(to, &bytes[..len])).await.unwrap_err();
-            let is_refused = matches!(error, CallError::Codec(_)) && error.is_not_understood();
+            let is_refused = error.is_not_understood() && error.is_not_executed();
             assert!(is_refused, "{:?}: {error}", &bytes[..len]);
         }
     }

@@ -39,8 +39,9 @@ impl NewCart {
 #[track_caller]
 fn assert_not_understood<T>(result: Result<T, CallError>, cause: &str) {
     let error = result.err().expect("the call fails");
-    let has_cause = matches!(&error, CallError::Codec(text) if text.contains(cause));
-    assert!(has_cause && error.is_not_understood(), "{error:?}");
+    let has_cause = matches!(&error, CallError::NotUnderstood(text) if text.contains(cause));
+    assert!(has_cause && error.is_not_executed(), "{error:?}");
+    assert_eq!(error.retry(), noex::Retry::Safe);
 }
 
 #[tokio::test(start_paused = true)]
@@ -65,6 +66,9 @@ async fn contract_c81_a_call_that_an_entity_does_not_know_is_not_understood() {
         assert_not_understood(NewCart::of(1).empty().await, "unknown variant `Empty`");
         assert_eq!(NewCart::of(1).total(None).await, Ok(1));
         assert_not_understood(NewCart::of(1).empty().await, "unknown variant `Empty`");
+
+        let failure = NewCart::of(2).empty().detailed().await.unwrap_err();
+        assert!(failure.error().is_not_executed() && failure.retry() == noex::Retry::Safe);
     })
     .await;
 }
@@ -77,7 +81,11 @@ async fn contract_c81_a_codec_error_after_a_handler_has_run_counts_as_executed()
         let passed_on = New::at(new).pass_on(old).await.unwrap_err();
         let relayed = New::at(new).relay(old).await.unwrap_err();
         for error in [reply, passed_on, relayed] {
-            assert!(matches!(error, CallError::Codec(_)), "{error:?}");
+            let is_expected = matches!(error, CallError::Codec(_) | CallError::Forwarded(_));
+            assert!(
+                is_expected && error.retry() != noex::Retry::Safe,
+                "{error:?}"
+            );
             assert!(!error.is_not_executed() && !error.is_not_understood());
         }
         assert_eq!(New::at(new).casts().await.unwrap(), ["pass_on", "relay"]);

@@ -526,12 +526,15 @@ async fn a_call_can_have_the_longest_time_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_message_that_fails_to_decode_after_its_handle_is_a_codec_error() {
+async fn a_message_that_fails_to_decode_after_its_handle_is_not_understood() {
     near_and_far(async |pair| {
         let b = start(pair.roots[1]).await;
         let result = Puppet::call(b, |reply| PuppetCall::Undecodable(reply, ())).await;
         if pair.is_far() {
-            assert!(matches!(result, Err(CallError::Codec(_))), "{result:?}");
+            assert!(
+                matches!(result, Err(CallError::NotUnderstood(_))),
+                "{result:?}"
+            );
         } else {
             assert_eq!(result, Ok(()), "a local message is not encoded");
         }

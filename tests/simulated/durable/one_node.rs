@@ -336,7 +336,7 @@ async fn a_state_above_the_limit_fails_with_its_key_and_size() {
         purse.add(3).await.unwrap();
         let error = purse.note(2_000_000).await.unwrap_err().to_string();
         assert!(
-            error.contains("purse 1 was not stored: it has 20000"),
+            error.contains("purse 1 was not stored: it has at least 20000"),
             "{error}"
         );
         assert_eq!(purse.coins().await, Ok(3));

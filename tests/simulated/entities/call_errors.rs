@@ -206,11 +206,14 @@ fn contract_c74_each_error_says_whether_to_try_again() {
     use CallError as E;
     let too_large = E::TooLarge { size: 2, limit: 1 };
     let safe = [E::NoProcess, E::NoHost, E::NoNode, E::Draining, E::Full];
-    for error in safe.into_iter().chain([UNSENT, E::TooManyEntities]) {
+    let unknown = E::NotUnderstood("no such call".into());
+    for error in safe
+        .into_iter()
+        .chain([UNSENT, E::TooManyEntities, unknown])
+    {
         assert!(error.is_not_executed() && error.retry() == Retry::Safe);
         assert_eq!(error.forwarded().retry(), Retry::IfIdempotent);
     }
-    assert_eq!(E::undecodable("no such call").retry(), Retry::Safe);
     let late = [E::Timeout, E::DeadlineInherited, E::Deadlock, LOST];
     let unanswered = [E::Exited(ExitReason::Killed), E::ReplyDropped];
     for error in late.iter().chain(&unanswered).chain([&E::ReplyQueueFull]) {
@@ -218,12 +221,55 @@ fn contract_c74_each_error_says_whether_to_try_again() {
     }
     let faults = [E::CallingSelf, E::WrongServer, E::LocalOnly, too_large];
     let others = [E::IdReused, E::ReplyNotStored, E::Codec("reply".into())];
-    for error in faults.into_iter().chain(others) {
+    let refused = E::NotCommitted("too large".into());
+    for error in faults.into_iter().chain(others).chain([refused]) {
         assert_eq!(error.retry(), Retry::Never, "{error}");
         assert_eq!(error.forwarded().retry(), Retry::Never);
     }
     assert_eq!(CastError::Full(()).retry(), Retry::Safe);
     assert_eq!(CastError::Other((), E::LocalOnly).retry(), Retry::Never);
+}
+
+#[test]
+fn errors_are_serialized_as_release_0_1_9_reads_them() {
+    let unknown = CallError::NotUnderstood("why".into());
+    let as_codec = r#"{"Codec":"the receiver can't decode the call: why"}"#;
+    let cases = [
+        (unknown.clone(), as_codec.to_owned()),
+        (
+            unknown.forwarded(),
+            format!(r#"{{"Forwarded":{as_codec}}}"#),
+        ),
+        (
+            CallError::NotCommitted("why".into()),
+            r#"{"Exited":{"Error":"the call can't be committed: why"}}"#.to_owned(),
+        ),
+    ];
+    for (error, json) in cases {
+        assert_eq!(serde_json::to_string(&error).unwrap(), json);
+        assert_eq!(serde_json::from_str::<CallError>(&json).unwrap(), error);
+    }
+}
+
+#[test]
+fn no_text_turns_an_error_into_another_kind() {
+    let quoted = [
+        CallError::NotUnderstood("why".into()),
+        CallError::NotCommitted("why".into()),
+    ];
+    for text in quoted
+        .iter()
+        .flat_map(|it| [format!("{it}"), format!("\\{it}")])
+    {
+        for error in [
+            CallError::Codec(text.as_str().into()),
+            CallError::Exited(ExitReason::error(&text)),
+            CallError::NotUnderstood(text.as_str().into()),
+        ] {
+            let json = serde_json::to_string(&error).unwrap();
+            assert_eq!(serde_json::from_str::<CallError>(&json).unwrap(), error);
+        }
+    }
 }
 
 /// Calls the child and an entity from "a", and expects that neither call can be sent to "b".

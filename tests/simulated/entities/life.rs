@@ -125,7 +125,7 @@ async fn the_caller_learns_why_an_entity_did_not_start() {
         let long = net.run_on(node, Session::of("x".repeat(2_000)).log()).await;
         assert!(matches!(long, Err(CallError::TooLarge { .. })));
         let text = long.unwrap_err().to_string();
-        assert_eq!(text, "key of 2003 bytes is over the limit of 1024");
+        assert_eq!(text, "key of at least 2003 bytes is over the limit of 1024");
     }
     assert_eq!(events(&net, "a", EventKind::EntityFailed), 2);
     assert_eq!(running(&net, "a"), 0);

@@ -75,7 +75,10 @@ async fn a_compatible_version_takes_over_all_states() {
     let net = counters(200).await;
     upgrade(&net, "a").await;
     let unknown = net.run_on("a", New::of(7).label()).await;
-    assert!(matches!(unknown, Err(CallError::Codec(_))), "{unknown:?}");
+    assert!(
+        matches!(unknown, Err(CallError::NotUnderstood(_))),
+        "{unknown:?}"
+    );
     upgrade(&net, "b").await;
     assert_eq!(net.run_on("b", New::of(7).label()).await, Ok(String::new()));
     assert_eq!(counts(&net, 200).await, Vec::from_iter(0..200));

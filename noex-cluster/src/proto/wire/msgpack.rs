@@ -12,8 +12,7 @@ use super::body::Body;
 use super::error::WireError;
 use super::limits::{MSGPACK_DEPTH_MAX, MSGPACK_SIZE_MAX, TEXT_SIZE_MAX};
 
-/// A `Codec` error of a call that was not executed. Earlier releases must not get its text: their
-/// servers would pass it on as it is, also from a call that they have executed.
+/// How a frame says [`CallError::NotUnderstood`].
 #[derive(Serialize, Deserialize)]
 enum NotExecuted {
     Undecodable(Arc<str>),
@@ -27,7 +26,7 @@ pub(super) fn put_reason(out: &mut BytesMut, reason: &ExitReason) {
 /// Appends a call error. It has no length prefix, so it must be the last field of a frame.
 pub(super) fn put_call_error(out: &mut BytesMut, error: &CallError) {
     match error {
-        CallError::Codec(text) if error.is_not_understood() => {
+        CallError::NotUnderstood(text) => {
             put_msgpack(out, &NotExecuted::Undecodable(bound_text(text)));
         }
         error => put_msgpack(out, &bound_error(error)),
@@ -45,11 +44,11 @@ pub(super) fn take_call_error(body: Body<'_>) -> Result<CallError, WireError> {
     let unknown = || CallError::Codec(Arc::from("unknown error from a newer version of noex"));
     let bytes = take_msgpack(body)?;
     Ok(match decode_whole::<CallError>(&bytes) {
-        // An earlier release can still get such a text within a reply, and pass it on.
-        Some(error) if error.is_not_understood() => error.forwarded(),
+        // In a frame, only `NotExecuted` says that the call was not executed.
+        Some(CallError::NotUnderstood(cause)) => CallError::Codec(cause),
         Some(error) => error,
         None => match decode_whole(&bytes) {
-            Some(NotExecuted::Undecodable(cause)) => CallError::undecodable(&cause),
+            Some(NotExecuted::Undecodable(cause)) => CallError::not_understood_by_peer(&cause),
             None => unknown(),
         },
     })
@@ -87,6 +86,8 @@ fn bound_error(error: &CallError) -> CallError {
     match error {
         CallError::Exited(reason) => CallError::Exited(bound_reason(reason)),
         CallError::Codec(text) => CallError::Codec(bound_text(text)),
+        CallError::NotUnderstood(text) => CallError::NotUnderstood(bound_text(text)),
+        CallError::NotCommitted(text) => CallError::NotCommitted(bound_text(text)),
         CallError::Forwarded(inner) => CallError::Forwarded(Box::new(bound_error(inner))),
         short => short.clone(),
     }
@@ -131,14 +132,21 @@ mod tests {
 
     #[test]
     fn only_the_variant_on_the_wire_says_that_a_call_was_not_decoded() {
-        let error = CallError::undecodable("unknown variant");
+        let error = CallError::NotUnderstood("unknown variant".into());
         let mut out = BytesMut::new();
         put_call_error(&mut out, &error);
         assert!(out.starts_with(b"\x81\xabUndecodable"));
         let read = |out: BytesMut| take_call_error(Body::shared(&out.freeze())).unwrap();
         assert_eq!(read(out), error);
 
-        // This is how release 0.1.0 passes on the error of another call.
+        // Release 0.1.9 sends the whole text of its error.
+        let mut out = BytesMut::new();
+        put_msgpack(
+            &mut out,
+            &NotExecuted::Undecodable(error.to_string().into()),
+        );
+        assert_eq!(read(out), error);
+
         let mut out = BytesMut::new();
         put_msgpack(&mut out, &error);
         assert_eq!(read(out), CallError::Codec("unknown variant".into()));

@@ -466,6 +466,8 @@ fn call_error() -> impl Strategy<Value = CallError> {
         reason().prop_map(CallError::Exited),
         any::<bool>().prop_map(|sent| CallError::NoConnection { sent }),
         text().prop_map(CallError::Codec),
+        text().prop_map(CallError::NotUnderstood),
+        text().prop_map(CallError::NotCommitted),
         any::<(usize, usize)>().prop_map(|(size, limit)| CallError::TooLarge { size, limit }),
     ]
 }

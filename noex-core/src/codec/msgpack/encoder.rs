@@ -11,6 +11,7 @@ use super::token::{EXTENSION, MARK, NIL, Reader, Token};
 use crate::codec::erased::Value;
 use crate::codec::error::Error;
 use crate::codec::parts::PayloadWriter;
+use crate::codec::size_limit::SizeLimit;
 
 type Name = &'static str;
 type Written = Result<(), Error>;
@@ -58,9 +59,9 @@ pub(in crate::codec) struct Encoder {
 
 impl Encoder {
     #[inline]
-    pub(in crate::codec) fn new(form: Form) -> Self {
+    pub(in crate::codec) fn new(form: Form, limit: SizeLimit) -> Self {
         Self {
-            out: PayloadWriter::new(),
+            out: PayloadWriter::new(limit),
             refuses_fragile: false,
             form,
             depth: Depth::default(),
@@ -76,12 +77,6 @@ impl Encoder {
             self.out.put_array([MARK])?;
         }
         value.serialize_to(self)
-    }
-
-    /// Discards the output, and lifts the limit of the writer.
-    pub(in crate::codec) fn restart(&mut self) {
-        self.out.restart();
-        (self.depth, self.doubts, self.last_bytes) = Default::default();
     }
 
     #[inline]

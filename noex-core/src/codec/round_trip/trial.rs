@@ -8,17 +8,18 @@ use super::leads::Lead;
 use super::loss::changed_tokens;
 use crate::codec::erased::{Copier, WirePlace};
 use crate::codec::error::Error;
-use crate::codec::large::run_large_if;
 use crate::codec::msgpack::decoder::Decoder;
 use crate::codec::msgpack::encoder::Encoder;
 use crate::codec::msgpack::form::{Doubts, Form};
 use crate::codec::parts::Payload;
 use crate::codec::scope::{on_trial, repeat_handles};
+use crate::codec::size_limit::{Excess, SIZE_MARGIN, SizeLimit};
 use crate::effects::discarding;
 use crate::process::{catch, drop_silently};
 
-/// The maximum size of a value that is tried in [`Form::Lists`], which can double its size.
-const LISTS_SIZE_MAX: usize = 256 << 10;
+/// The maximum size of a value that is tried in [`Form::Lists`], which can double its size. It
+/// can also shorten the value, so the encoding of such a value must not stop at a limit.
+const LISTS_SIZE_MAX: usize = SIZE_MARGIN;
 
 /// Serializes one value.
 pub(in crate::codec) type Write<'a> = &'a dyn Fn(&mut Encoder) -> Result<(), Error>;
@@ -30,6 +31,8 @@ type Inspect<'a> = &'a mut dyn FnMut(&Decoder<'_>, Write<'_>);
 pub(in crate::codec) enum Refusal {
     /// There are no bytes that stand for the value.
     Unwritable(Arc<str>),
+    /// The value is over its limit in every form.
+    TooLarge(Excess),
     /// The payload has the whole value, but its own type can't decode it.
     Unreadable(Arc<str>),
     /// The type fails here for a reason that has nothing to do with the form. It may need
@@ -104,26 +107,30 @@ pub(in crate::codec) fn settle(
     copy: Copier,
 ) -> Result<(), Refusal> {
     let doubts = encoder.doubts();
-    let is_large = encoder.out.has_stopped;
     let lead = Lead::of(payload, encoder, copy);
-    let probe = || comes_back(payload, doubts, lead.as_ref(), copy);
-    if !doubts.may_hide_scope && run_large_if(is_large, probe) {
+    if !doubts.may_hide_scope && comes_back(payload, doubts, lead.as_ref(), copy) {
         return Ok(());
     }
     let write_again = |out: &mut Encoder| {
         before_repeat();
         write(out)
     };
-    run_large_if(is_large, || choose(payload, doubts, &write_again, copy))
+    choose(payload, doubts, &write_again, copy)
+}
+
+/// Returns `true` if the shortest of the marked forms stays within `limit`.
+pub(in crate::codec) fn fits_if_marked(write: Write<'_>, limit: SizeLimit) -> bool {
+    let mut encoder = Encoder::new(Form::LikeJson, limit);
+    let written = catch(|| write(&mut encoder));
+    matches!(written, Ok(Ok(()))) && encoder.out.excess.is_none()
 }
 
 /// Writes a value in `form`, whatever its size.
 pub(in crate::codec) fn write_as(form: Form, write: Write<'_>) -> Result<Written, String> {
-    write_with(Encoder::new(form), write)
+    write_with(Encoder::new(form, SizeLimit::NONE), write)
 }
 
 fn write_with(mut encoder: Encoder, write: Write<'_>) -> Result<Written, String> {
-    encoder.restart();
     let written = catch(|| write(&mut encoder)).unwrap_or_else(|panic| Err(Error::new(panic)));
     let mut payload = Payload::EMPTY;
     let doubts = encoder.doubts();
@@ -260,7 +267,7 @@ fn refuse(payload: &mut Payload, tried: &[Attempt], write: Write<'_>) -> Refusal
         .iter()
         .any(|attempt| matches!(attempt.outcome, Outcome::LostFragile))
     {
-        let mut encoder = Encoder::new(Form::Compact);
+        let mut encoder = Encoder::new(Form::Compact, SizeLimit::NONE);
         encoder.refuses_fragile = true;
         let cause = write_with(encoder, write).err();
         return Refusal::Unwritable(cause.as_deref().unwrap_or("the value changes").into());

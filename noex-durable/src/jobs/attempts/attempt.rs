@@ -8,7 +8,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use noex_core::codec::{check_state, encode_state, text_of};
+use noex_core::codec::{check_state, encode_state_within, text_of};
 use noex_core::exit::Panic;
 use noex_core::explorer::{Data, cannot_decode};
 use noex_core::id::EncodedKey;
@@ -225,7 +225,7 @@ impl Attempt {
                 let result = catch_future(work).await;
                 match result {
                     Ok(Ok(value)) => {
-                        let encoded = encode_state(&value)
+                        let encoded = encode_state_within(&value, VALUE_BYTES_MAX)
                             .and_then(|data| check_state::<T>(&data).map(|()| data))
                             .map_err(|error| cause_of(&error));
                         match self.store_step(name, encoded, began.elapsed()).await {
@@ -361,13 +361,6 @@ impl Attempt {
         steps.bar(OVER.into());
         match (steps.take_fault(), result) {
             (Some(failure), _) | (None, Some(Err(failure))) => Outcome::Failed(failure),
-            (None, Some(Ok(Some(cast)))) if cast.len() > VALUE_BYTES_MAX => {
-                let cause = format!(
-                    "{} bytes are over the limit of {VALUE_BYTES_MAX}",
-                    cast.len()
-                );
-                Outcome::Failed(Failure::unstorable("its result", &cause))
-            }
             (None, Some(Ok(cast))) => Outcome::Done(cast),
             (None, None) => Outcome::Interrupted,
         }

@@ -280,7 +280,7 @@ impl Attempts {
                 .opening(route.edge, &route.node, caller);
             let (reply, handle, _guard) = opening.open();
             self.exchange.later_reply = Some(reply);
-            codec::encode_into(&mut message, &route.node, route.target.creation(), &handle)?;
+            codec::encode_into(&mut message, &route.node, &route.target, &handle)?;
         } else {
             let id = self.encode_first(callee, &route, &mut message, caller)?;
             self.request = Some((id, message.payload.clone()));

@@ -40,10 +40,9 @@ use crate::{Call, Dest, GenServer};
 /// - [`CallError::IdReused`] if the server has handled another call with this ID.
 /// - [`CallError::ReplyNotStored`] if the call was executed, but its reply is not known.
 /// - [`CallError::Codec`] if the ID is empty, or can't be serialized. The call is not sent.
-/// - [`CallError::Exited`] if the handler panics, or if its commit can't be encoded or exceeds a
-///   limit, such as the 256 KiB limit on the reply. Nothing from that commit is stored. If the
-///   commit itself was the problem, the call is not retried, and [`retry`](CallError::retry) is
-///   `Never`.
+/// - [`CallError::Exited`] if the handler panics. Nothing from its commit is stored.
+/// - [`CallError::NotCommitted`] if the commit can't be encoded or exceeds a limit, such as the
+///   256 KiB limit on the reply. Nothing from that commit is stored, and the call is not retried.
 /// - [`CallError::Forwarded`] if the handler passed an error to [`ReplyTo::fail`].
 /// - [`CallError::WrongServer`] if the server runs a release of noex that doesn't support call IDs.
 ///

@@ -148,9 +148,7 @@ impl Repeats {
 
     fn cause_of(&self, error: &CallError, outside: OutsideCauses) -> Cause {
         match error {
-            CallError::Exited(_) if Absent::is_error(error) || error.is_unstorable() => {
-                Cause::Final
-            }
+            CallError::Exited(_) if Absent::is_error(error) => Cause::Final,
             CallError::NoProcess | CallError::Exited(_) if self.reach == Reach::Process => {
                 Cause::Final
             }
@@ -199,7 +197,8 @@ mod tests {
             (exited("outage"), [100, 0, 0]),
             (exited("no such customer"), [2, 0, 0]),
             (CallError::ReplyDropped, [2, 2, 0]),
-            (CallError::unstorable("too large"), [0, 0, 0]),
+            (CallError::NotCommitted("too large".into()), [0, 0, 0]),
+            (CallError::NotUnderstood("unknown".into()), [0, 0, 0]),
             (CallError::WrongServer, [0, 0, 0]),
             (Absent::error(), [0, 0, 0]),
         ];

@@ -52,7 +52,7 @@ const READ_BURST: Duration = Duration::from_millis(200);
 /// by [`timeout`](Self::timeout). Other errors are the same as for [`CallOnce`](crate::CallOnce).
 ///
 /// If the handler takes `&mut self` or changes anything, for example by enqueuing a job, the call
-/// fails with a [`CallError::Exited`] that explains why, and nothing is stored. If the handler did
+/// fails with [`CallError::NotCommitted`], and nothing is stored. If the handler did
 /// run, its server is terminated as if the handler had panicked.
 ///
 /// # Cancel safety
@@ -312,9 +312,9 @@ impl<C: Wire, R: Wire> WrappedCallee for Question<'_, C, R> {
         let opening = exchange.options.opening(route.edge, &route.node, caller);
         let (call, _guard) = self.parts.build(opening);
         if (self.is_mutating)(&call) {
-            return Err(CallError::unstorable(NOT_READ_ONLY));
+            return Err(CallError::NotCommitted(NOT_READ_ONLY.into()));
         }
-        codec::encode_into(message, &route.node, route.target.creation(), &call)?;
+        codec::encode_into(message, &route.node, &route.target, &call)?;
         finish(message, &|| unreachable!("a read has no id"));
         Ok(())
     }

@@ -127,7 +127,7 @@ impl<S: GenServer> WrappedCallee for Encoding<'_, S> {
     ) -> Result<(), CallError> {
         let kind = &const { CallType::of_server::<S>() };
         let (call, _guard) = exchange.build(self.parts, kind, route.edge, &route.node, caller);
-        codec::encode_into(message, &route.node, route.target.creation(), &call)?;
+        codec::encode_into(message, &route.node, &route.target, &call)?;
         finish(message, &|| codec::canonical(&call));
         Ok(())
     }

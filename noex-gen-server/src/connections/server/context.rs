@@ -65,7 +65,8 @@ impl<S: GenServer + HasConnections> Context<S> {
             return;
         }
         explorer::did(|| format!("pushes {} to all", text_of(value)));
-        let value = encode(self, value);
+        let limits = outlets.iter().map(|outlet| outlet.value_size_max());
+        let value = encode(self, value, limits.max().unwrap_or_default());
         if S::IS_UNCOMMITTED
             && let Some(others) = clients(self).list().except_closed()
         {
@@ -149,7 +150,10 @@ impl<S: GenServer + HasConnections> Context<S> {
             let label = text_of_label(self, label);
             format!("pushes {} to {label}", text_of(value))
         });
-        let value = encode(self, value);
+        let limits = addressed
+            .values()
+            .map(|(outlet, _)| outlet.value_size_max());
+        let value = encode(self, value, limits.max().unwrap_or_default());
         send_values::<S>(move || send_to(addressed, &value));
     }
 
@@ -253,7 +257,9 @@ pub fn answer<S: GenServer + HasConnections, E: Wire>(
     };
     let ClientId(receiver, _) = client;
     if receiver.creation() == cx.node().creation() && clients(cx).take_size_check() {
-        check_size(cx.node(), cx.pid(), &|| codec::encode_value(value));
+        check_size(cx.node(), cx.pid(), &|limit| {
+            codec::encode_value_within(value, limit)
+        });
     }
 
     explorer::did(|| format!("connects {}", text_of(&label)));
@@ -300,22 +306,24 @@ where
 }
 
 /// Warns if a snapshot for a client of this node could not be sent to any other node.
-fn check_size(node: &LocalNode, pid: Pid, encode: &dyn Fn() -> Result<bytes::Bytes, CallError>) {
+fn check_size(
+    node: &LocalNode,
+    pid: Pid,
+    encode: &dyn Fn(usize) -> Result<bytes::Bytes, CallError>,
+) {
     let limit = node.router().message_size_max();
     // A node without a network has no limit.
     if limit == usize::MAX {
         return;
     }
-    if let Ok(bytes) = encode()
-        && bytes.len() > limit
-    {
-        report_only_local(node, pid, bytes.len(), limit);
+    if let Err(CallError::TooLarge { size, limit }) = encode(limit) {
+        report_only_local(node, pid, size, limit);
     }
 }
 
-fn encode<S: GenServer + HasConnections>(cx: &Context<S>, value: &S::Value) -> Bytes {
+fn encode<S: GenServer + HasConnections>(cx: &Context<S>, value: &S::Value, limit: usize) -> Bytes {
     // Only reply handles depend on the receiving node, and these can't be cloned.
-    match codec::encode(cx.node(), cx.node().creation(), value) {
+    match codec::encode_within(cx.node(), value, limit) {
         Ok((payload, _handles)) => Bytes(payload.into_bytes()),
         Err(error) => {
             report_unsent(cx.node(), cx.pid(), &error);

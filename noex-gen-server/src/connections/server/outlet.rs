@@ -90,6 +90,11 @@ impl Outlet {
             .exit(self.server, self.receiver, ExitReason::Normal);
     }
 
+    /// Returns the maximum size of a value for this receiver.
+    pub(super) fn value_size_max(&self) -> usize {
+        self.node.message_size_max(self.receiver.creation())
+    }
+
     /// Makes the receiver cut its connections when the next cast arrives.
     pub(super) fn skip_number(&self) {
         let mut state = self.state.lock();
@@ -107,9 +112,9 @@ impl Outlet {
         } else {
             let mut message = Encoded::empty(PROTOCOL, None);
             message.from = Some(self.server);
-            let to = self.receiver.creation();
-            codec::encode_into(&mut message, &self.node, to, &(number, push))?;
-            self.node.send_message(&self.receiver.into(), message)?;
+            let to = self.receiver.into();
+            codec::encode_into(&mut message, &self.node, &to, &(number, push))?;
+            self.node.send_message(&to, message)?;
         }
         state.next_number = number.wrapping_add(1);
         Ok(())

@@ -1,9 +1,10 @@
 //! The methods with which a handler writes and reads its log.
 
-use noex_core::codec::{check_state, encode_state};
+use noex_core::codec::{check_state, encode_state_within};
 
 use super::{HasLog, Log};
 use crate::Context;
+use crate::durable::VALUE_BYTES_MAX;
 use crate::durable::server_type::has_log;
 use crate::durable::{Change, Keeper};
 use crate::hosting::moving::cause_of;
@@ -41,7 +42,7 @@ impl<S: HasLog> Context<S> {
     )]
     pub fn append(&self, entry: S::Entry) -> u64 {
         let encode = || {
-            let data = encode_state(&entry)?;
+            let data = encode_state_within(&entry, VALUE_BYTES_MAX)?;
             check_state::<S::Entry>(&data)?;
             Ok(data)
         };

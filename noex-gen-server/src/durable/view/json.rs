@@ -1,6 +1,7 @@
 //! Pure: turns a view into JSON that each store accepts, with a digest that ignores the order of the
 //! entries of maps.
 
+use std::io;
 use std::sync::Arc;
 
 use noex_core::sorted::sort;
@@ -26,14 +27,17 @@ impl View {
     /// # Errors
     /// Why the view is bad.
     pub fn of(view: &impl Serialize) -> Result<Self, String> {
-        let mut json = serde_json::to_string(view)
-            .map_err(|error| format!("its view is not JSON: {error}"))?;
-        if json.len() > BYTES_MAX {
-            let size = json.len();
+        let mut output = Output::default();
+        let written = serde_json::to_writer(&mut output, view);
+        if output.size > BYTES_MAX {
+            let size = output.size;
             return Err(format!(
-                "its view of {size} bytes is over the limit of {BYTES_MAX}"
+                "its view of at least {size} bytes is over the limit of {BYTES_MAX}"
             ));
         }
+        written.map_err(|error| format!("its view is not JSON: {error}"))?;
+
+        let mut json = String::from_utf8(output.json).expect("JSON is text");
         let (sorted, nuls) = scan(json.as_bytes())?;
         for at in nuls {
             json.replace_range(at..at + 4, "fffd");
@@ -51,6 +55,29 @@ impl View {
     pub fn null() -> Self {
         let json = "null".into();
         Self { digest: 0, json }
+    }
+}
+
+/// Collects the JSON of a view, and fails at the limit.
+#[derive(Default)]
+struct Output {
+    json: Vec<u8>,
+    /// Includes the bytes that were refused.
+    size: usize,
+}
+
+impl io::Write for Output {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.size += bytes.len();
+        if self.size > BYTES_MAX {
+            return Err(io::ErrorKind::FileTooLarge.into());
+        }
+        self.json.extend_from_slice(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 

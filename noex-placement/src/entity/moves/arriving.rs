@@ -10,7 +10,9 @@ use noex_gen_server::moving::State;
 use noex_registry::Registry;
 
 use crate::clock::now;
-use crate::courier::{Contact, FORWARDED, Held, Key, KeyMessage, Leave, Refused, Sent, Way};
+use crate::courier::{
+    CONTROL_SIZE_MAX, Contact, FORWARDED, Held, Key, KeyMessage, Leave, Refused, Sent, Way,
+};
 use crate::entity::address::slot_name;
 use crate::entity::table::phase::Input;
 use crate::entity::table::{Entities, Later, Slot, Step, WaitingKey};
@@ -149,7 +151,9 @@ fn take_back_queues<'a>(
 
 /// Encodes the messages that were lent from the queue of a key.
 fn encode_for_away(entities: Entities<'_>, key: Key, lent: VecDeque<Held>, after: AfterEncoding) {
-    let mut encoded = entities.courier.encode_all(entities.node, lent);
+    let mut encoded = entities
+        .courier
+        .encode_all(entities.node, lent, CONTROL_SIZE_MAX);
     if let AfterEncoding::SendTo(node) = after {
         for held in encoded.drain(..) {
             entities

@@ -19,6 +19,10 @@ impl Seats for Keys {
         self.common.holder(slot)
     }
 
+    fn may_be_host(&self) -> bool {
+        self.common.is_host.load(Ordering::Relaxed)
+    }
+
     fn is_open(&self, _node: &LocalNode, slot: u16, _name: &[u8]) -> bool {
         self.slot(slot).lock().is_open()
     }

@@ -44,7 +44,12 @@ async fn attempt(key: Key, call: Id, flags: u8, deadline: u64) -> Result<Reply, 
         is_other: false,
         reply,
     };
-    encode_into(&mut message, &node, node.creation(), &request)?;
+    encode_into(
+        &mut message,
+        &node,
+        &noex_core::Target::Node(node.creation()),
+        &request,
+    )?;
     let mut bytes = vec![flags];
     bytes.extend(id.protocol.to_be_bytes());
     bytes.extend(u128::from(call).to_be_bytes());

@@ -167,7 +167,7 @@ async fn a_cast_that_cannot_be_stored_fails_the_commit_and_names_the_cause() {
         (Misuse::LongName, "a timer's name of 257 bytes"),
         (
             Misuse::LongKey,
-            "for tray can't be stored: key of 2003 bytes",
+            "for tray can't be stored: key of at least 2003 bytes",
         ),
     ] {
         let error = net.run_on("a", Desk::of(0).misuse(how)).await.unwrap_err();

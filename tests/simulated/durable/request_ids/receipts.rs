@@ -160,7 +160,7 @@ async fn a_reply_that_cannot_be_stored_fails_its_call_and_stores_nothing() {
     let till = Till::of(1);
     let large = net.run_on("z", till.text(300_000).once()).await;
     let large = large.unwrap_err().to_string();
-    assert!(large.contains("a stored reply of 300005 bytes"), "{large}");
+    assert!(large.contains("reply of at least 300005 bytes"), "{large}");
     let local = net.run_on("a", till.local().id("one")).await;
     let local = local.unwrap_err().to_string();
     assert!(local.contains("an id can't be stored"), "{local}");

@@ -6,3 +6,4 @@ mod released;
 mod codec;
 mod properties;
 mod servers;
+mod oversized;
