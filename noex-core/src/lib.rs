@@ -96,7 +96,7 @@ pub use node::{LocalNode, NameError, NodeDownReason, Peer, PeerEvent, WeakNode};
 pub use os::{memory, setting, units};
 pub use process::current_pid;
 pub use router::{NoRouter, RouteError, Router};
-pub use server_name::{is_internal, server_name};
+pub use server_name::is_internal;
 pub use share::{Share, ShareError};
 pub use signal::{Encoded, Signal, Target};
 #[doc(inline)]

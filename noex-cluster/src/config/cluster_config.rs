@@ -4,7 +4,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use noex_core::setting::clean;
 
 use super::valid_config::BackoffSettings;
 use super::{ConfigError, Jitter, Preset, ValidConfig};
@@ -288,10 +287,10 @@ impl ClusterConfig {
     }
 
     /// Sets the name of the cluster. Nodes with a different cluster name are rejected. Default:
-    /// `noex`. Whitespace and quotes around the name are removed.
+    /// `noex`.
     #[must_use]
     pub fn cluster_name(mut self, name: impl Into<String>) -> Self {
-        clean(&name.into()).clone_into(&mut self.cluster_name);
+        self.cluster_name = name.into();
         self
     }
 

@@ -129,6 +129,7 @@ impl ClusterConfig {
                     }
                     // An empty secret must not result in a node without a secret.
                     _ if field.is_secret && !has_secret_file => true,
+                    "cluster_name" => !value.is_empty(),
                     _ => !clean(&value).is_empty(),
                 };
                 if is_set {

@@ -2,6 +2,7 @@
 
 use std::net::Ipv6Addr;
 
+use noex_core::report;
 use noex_core::setting::{self, clean, is_blank};
 use noex_core::units::{parse_duration, parse_size};
 
@@ -111,7 +112,7 @@ pub(super) static FIELDS: [Field; 25] = [
         Ok(())
     }),
     field("cluster_name", TEXT, |config, value| {
-        config.cluster_name = text(value)?;
+        config.cluster_name = cluster_name(value)?;
         Ok(())
     }),
     field("insecure", FLAG, |config, value| {
@@ -298,6 +299,22 @@ fn parsed<T>(value: &Value<'_>, parse: impl Fn(&str) -> Option<T>) -> Result<T, 
         Value::Plain(plain) => parse(plain).ok_or(FieldError::Form),
         Value::List(_) => Err(FieldError::Form),
     }
+}
+
+/// The name of the cluster is not cleaned, because it is an input to the keys: a node with the
+/// cleaned name could not join a cluster that runs with the written one.
+fn cluster_name(value: &Value<'_>) -> Result<String, FieldError> {
+    let name = written(value)?;
+    if name != clean(name) {
+        report!(
+            warn,
+            EventKind::BadSetting,
+            cluster = name,
+            "cluster name has blanks or quotes around it: using it as it is; nodes with the name \
+             without them are refused"
+        );
+    }
+    Ok(name.to_owned())
 }
 
 /// In a single string, seeds are separated by commas, semicolons or blanks. The string may have

@@ -133,16 +133,10 @@ fn the_variables_of_a_service_link_count_as_unset() {
 }
 
 #[test]
-fn the_cluster_name_is_trimmed() {
-    for (before, after) in PADDINGS {
-        let name = format!("{before}shop{after}");
-        assert_eq!(valid([("NOEX_CLUSTER_NAME", &name)]).cluster_name, "shop");
-        assert_eq!(
-            ClusterConfig::new("a").cluster_name(name).cluster_name,
-            "shop"
-        );
+fn the_cluster_name_stays_as_it_is_written() {
+    for name in ["shop\r", "\"shop\"", " "] {
+        assert_eq!(valid([("NOEX_CLUSTER_NAME", name)]).cluster_name, name);
     }
-    assert_eq!(valid([("NOEX_CLUSTER_NAME", " ")]).cluster_name, "noex");
 }
 
 /// Release 0.1.9 has this key too, beside that of the padded secret.

@@ -51,10 +51,12 @@ async fn a_setting_that_is_probably_a_mistake_is_named_in_a_warning() {
         .log("shop=loud")
         .variable("NOEX_LOG", "debug")
         .variable("NOEX_STOER", "file:data.redb")
+        .variable("NOEX_CLUSTER_NAME", "shop\r")
         .start();
     node.logged(&["WARN", "RUST_LOG is not", "shop=loud"]).await;
     node.logged(&["WARN", "NOEX_LOG is neither"]).await;
     node.logged(&["WARN", "NOEX_STOER", "NOEX_STORE"]).await;
+    node.logged(&["WARN", "cluster name has", "shop\\r"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
