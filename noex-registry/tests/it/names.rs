@@ -1,11 +1,13 @@
 //! Cluster-wide names.
 
+use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::task::Poll;
 use std::time::Duration;
 
-use noex_core::{CallError, ExitReason, LocalNode, NameError, Pid};
+use noex_core::{CallError, ExitReason, LocalNode, NameError, Pid, task};
 use noex_gen_server::{GenServer, StartError};
 use noex_registry::{Global, Group, Registry};
 use noex_testkit::memory::until;
@@ -319,15 +321,23 @@ async fn the_names_of_a_large_lost_node_go_in_slices_and_can_be_taken_meanwhile(
     assert_eq!(count(), NAMES);
 
     network.lose(&nodes[1]);
-    while count() == NAMES {
-        yield_now().await;
-    }
-    assert!(count() > 0, "the registry has let this task run");
-
     let successor = idle(&nodes[0]);
-    for name in ["name 00000", "name 09999"] {
-        registry(&nodes[0]).register(name, successor).unwrap();
-    }
+    let own = registry(&nodes[0]).clone();
+    // A task that wakes itself gets a turn after each slice, unlike the body of a test.
+    let take_meanwhile = poll_fn(move |cx| {
+        let left = own.stats().registrations;
+        if left == NAMES {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        for name in ["name 00000", "name 09999"] {
+            own.register(name, successor).unwrap();
+        }
+        Poll::Ready(left)
+    });
+    let left = task::spawn(&nodes[0], take_meanwhile).await.unwrap();
+    assert!(left > 0, "the registry has let the task run");
+
     settle().await;
     assert_eq!(count(), 2);
     assert_eq!(registry(&nodes[0]).whereis("name 09999"), Some(successor));

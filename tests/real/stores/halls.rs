@@ -83,7 +83,7 @@ async fn contract_c89_tasks_streams_and_listeners_continue_after_pauses_of_their
 
         let before = ticks().await;
         eventually("all halls tick", async || {
-            drop(Group("halls").publish(&1_u8));
+            Group("halls").publish(&1_u8);
             sleep(Duration::from_millis(200)).await;
             let after = ticks().await;
             let mut pairs = after.iter().zip(&before);

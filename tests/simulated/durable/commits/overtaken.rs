@@ -47,7 +47,7 @@ async fn attempt(key: Key, call: Id, flags: u8, deadline: u64) -> Result<Reply, 
     encode_into(
         &mut message,
         &node,
-        &noex_core::Target::Node(node.creation()),
+        &Target::Node(node.creation()),
         &request,
     )?;
     let mut bytes = vec![flags];
