@@ -94,10 +94,11 @@ pub(super) enum StreamNotice {
     /// The receiver may not have got all values of this bucket. After `Farewell`, it stands for
     /// all values until the sender is down.
     Gap(Bucket),
-    /// The sender has its first listener in this bucket, and waits for `Confirm`.
-    Ask(Bucket),
+    /// The sender has its first listener in this bucket, and waits for `Confirm`. A node of 0.1.9
+    /// also asks without a bucket, when it stops with a subscription.
+    Ask(Option<Bucket>),
     /// Follows all earlier values and gaps. The receiver gets all later values of the bucket.
-    Confirm(Bucket),
+    Confirm(Option<Bucket>),
     /// The sender stops, and has sent a value or a gap for all that it has published.
     Farewell,
 }

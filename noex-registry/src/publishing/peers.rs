@@ -133,7 +133,7 @@ impl Peers {
             if let Some(peer) = self.peers.get_mut(node)
                 && !peer.has_said_farewell
             {
-                peer.outbox.push_notice(StreamNotice::Ask(bucket));
+                peer.outbox.push_notice(StreamNotice::Ask(Some(bucket)));
                 if !peer.is_overdue {
                     self.asked.entry(bucket).or_default().insert(*node);
                 }
@@ -309,12 +309,16 @@ impl Peers {
             }
             Item::Notice(StreamNotice::Ask(bucket)) => {
                 // The confirmation follows the gap, so the new listener does not see that.
-                self.add_bucket(from, bucket);
+                if let Some(bucket) = bucket {
+                    self.add_bucket(from, bucket);
+                }
                 self.peer(from)
                     .outbox
                     .push_notice(StreamNotice::Confirm(bucket));
             }
-            Item::Notice(StreamNotice::Confirm(bucket)) => out.push(Output::Confirm(from, bucket)),
+            Item::Notice(StreamNotice::Confirm(bucket)) => {
+                out.extend(bucket.map(|bucket| Output::Confirm(from, bucket)));
+            }
             Item::Notice(StreamNotice::Farewell) => peer.has_said_farewell = true,
         }
     }

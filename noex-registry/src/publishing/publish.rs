@@ -116,12 +116,18 @@ fn send(node: &LocalNode, relay: &Relay, group: &str, value: &dyn AnyValue) {
     }
 
     if let Some(topic) = relay.index.find(group) {
-        // Only its bytes show the size of a value, so values must not pile up without them.
-        if bytes.is_none() && !topic.accepts_unmeasured(&relay.usage) {
-            bytes = value.encode(node, usize::MAX).ok();
-        }
         let limit = limits_of(node).unread;
-        let value = SharedValue::local(value, bytes, Arc::as_ptr(&topic).addr(), relay, limit);
+        let mut size = bytes.as_ref().map(Bytes::len);
+        // Only its encoding shows the size of a value, so values must not pile up without one.
+        if size.is_none() && !topic.accepts_unmeasured(&relay.usage) {
+            match value.encode(node, limit) {
+                Ok(encoded) => size = Some(bytes.insert(encoded).len()),
+                Err(CallError::TooLarge { size: at_least, .. }) => size = Some(at_least),
+                Err(_not_encodable) => {}
+            }
+        }
+        let address = Arc::as_ptr(&topic).addr();
+        let value = SharedValue::local(value, bytes, size, address, relay, limit);
         relay.append(node, &topic, [value]);
     }
 }

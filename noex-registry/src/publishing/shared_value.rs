@@ -59,7 +59,7 @@ pub(super) struct SharedValue {
     /// `None` for a gap. The lock is needed because a value need not be `Sync`.
     forms: Option<Mutex<Forms>>,
     pub(super) size: usize,
-    /// Whether `size` follows from the bytes of the value.
+    /// Whether `size` follows from the encoding of the value.
     pub(super) is_measured: bool,
 }
 
@@ -97,14 +97,16 @@ impl SharedValue {
         Self::new(Some(Forms { bytes, typed }), size)
     }
 
+    /// A value that is too large to keep its `bytes` can still have an `encoded_size`.
     pub(super) fn local(
         value: &dyn AnyValue,
         bytes: Option<Bytes>,
+        encoded_size: Option<usize>,
         topic: usize,
         relay: &Relay,
         limit: usize,
     ) -> Arc<Self> {
-        let size = UNKNOWN_SIZE.max(OVERHEAD + bytes.as_ref().map_or(0, Bytes::len));
+        let size = UNKNOWN_SIZE.max(OVERHEAD + encoded_size.unwrap_or(0));
         let decoded_size = bytes.as_deref().map(codec::decoded_size);
         let id = <dyn Any>::type_id(value);
         let typed = smallvec![(id, Typed::Decoding(Vec::new()))];
@@ -172,7 +174,8 @@ impl SharedValue {
     fn new(forms: Option<Forms>, size: usize) -> Arc<Self> {
         Arc::new(Self {
             next: OnceLock::new(),
-            is_measured: forms.as_ref().is_some_and(|forms| forms.bytes.is_some()),
+            is_measured: size > UNKNOWN_SIZE
+                || forms.as_ref().is_some_and(|forms| forms.bytes.is_some()),
             forms: forms.map(Mutex::new),
             size,
         })

@@ -234,7 +234,8 @@ fn the_messages_of_0_1_9_are_read_and_it_can_read_an_answer() {
         },
     };
     let ask = Item::Notice(Notice::Ask(Some(Bucket::of("news"))));
-    let items = vec![Item::Value { offset: 0, value }, ask];
+    let ask_at_stop = Item::Notice(Notice::Ask(None));
+    let items = vec![Item::Value { offset: 0, value }, ask, ask_at_stop];
     let batch = Released::Batch {
         number: 1,
         after: 0,
@@ -250,7 +251,16 @@ fn the_messages_of_0_1_9_are_read_and_it_can_read_an_answer() {
     let answer: Released = convert(&replies[0].1);
     assert!(matches!(answer, Released::Answer { batch: 1, .. }));
     assert!(matches!(convert(&answer), Message::Answer(_)));
-    assert!(matches!(convert(&replies[1].1), Released::Batch { .. }));
+    let Released::Batch { items, .. } = convert(&replies[1].1) else {
+        panic!("the questions are confirmed");
+    };
+    assert!(matches!(
+        items[..],
+        [
+            Item::Notice(Notice::Confirm(None)),
+            Item::Notice(Notice::Confirm(Some(_)))
+        ]
+    ));
 }
 
 #[test]

@@ -15,7 +15,6 @@ use crate::proto::names::cluster_time::Clocks;
 pub(crate) struct Envelope {
     pub(crate) from: Creation,
     pub(crate) message: Message,
-    /// Missing in the casts of older releases.
     #[serde(default)]
     pub(crate) clocks: Option<Clocks>,
 }
@@ -118,7 +117,7 @@ pub(crate) struct Versions {
     #[serde(default)]
     pub is_running: bool,
     /// The value of [`Summary::pauses`] in the summary that this message answers. `None` if this is
-    /// not such an answer, or if the sender runs an older release without this field.
+    /// not such an answer.
     #[serde(default)]
     pub pauses: Option<u64>,
 }
