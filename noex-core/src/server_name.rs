@@ -1,7 +1,7 @@
 //! Pure: tells the servers of noex from those of a program, by the names of their types.
 
 /// Returns `true` for a server of noex that runs no code of the user, so that its casts are not
-/// those of a program. The server of a dropped subscription, for example, ends with unread values.
+/// those of a program.
 #[doc(hidden)]
 #[must_use]
 pub fn is_internal(server: &str) -> bool {

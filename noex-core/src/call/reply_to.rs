@@ -158,7 +158,11 @@ impl<R: Wire> ReplyTo<R> {
     }
 }
 
-fn fail(replier: Option<Replier>, error: CallError) {
+fn fail(replier: Option<Replier>, mut error: CallError) {
+    // That is the error of another call. The changes of this one may well be stored.
+    if matches!(error, CallError::NotCommitted(_)) {
+        error = CallError::Forwarded(Box::new(error));
+    }
     if !effects::are_held() {
         return match replier {
             Some(Replier::Local(replier)) => replier.fail(error.forwarded()),

@@ -32,12 +32,8 @@ impl CallError {
     /// For `Forwarded`, the result is `Never` if the inner error's result is `Never`. Otherwise it
     /// is `IfIdempotent`, because the first server has already handled the call.
     ///
-    /// The result can be misleading for two errors:
-    ///
-    /// - `WrongServer` can be temporary during an upgrade. A node returns this error for a call
-    ///   with an ID if that node runs a noex release that does not support call IDs.
-    /// - `NoNode` is permanent if the code runs outside of a node's runtime, and there is no
-    ///   default node.
+    /// The result can be misleading for `NoNode`, which is permanent if the code runs outside of a
+    /// node's runtime, and there is no default node.
     ///
     /// # Examples
     /// Retry a call a few times, but only if a retry can't run the handler twice:

@@ -44,7 +44,6 @@ use crate::{Call, Dest, GenServer};
 /// - [`CallError::NotCommitted`] if the commit can't be encoded or exceeds a limit, such as the
 ///   256 KiB limit on the reply. Nothing from that commit is stored, and the call is not retried.
 /// - [`CallError::Forwarded`] if the handler passed an error to [`ReplyTo::fail`].
-/// - [`CallError::WrongServer`] if the server runs a release of noex that doesn't support call IDs.
 ///
 /// # Cancel safety
 /// Dropping the future cancels the call and its retries. The call may still be executed, but at

@@ -92,6 +92,12 @@ impl Shelf {
         cx.deliver(Self::of(2)).put(huge());
     }
 
+    /// Passes on the error of another shelf, whose commit is too large.
+    #[call]
+    async fn fill_another(&mut self, reply: ReplyTo<()>) {
+        reply.fail(Self::of(99).fill().await.unwrap_err());
+    }
+
     #[call]
     fn record(&self, cx: &mut Context<Self>) {
         cx.append(huge());
@@ -160,6 +166,16 @@ async fn encoding_a_part_of_a_commit_stops_at_its_limit() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_refused_commit_of_another_server_is_not_taken_for_that_of_the_call() {
+    let net = shelves().await;
+    let error = net.run_on("b", Shelf::of(1).fill_another()).await;
+    let Err(CallError::Forwarded(inner)) = error else {
+        panic!("{error:?}");
+    };
+    assert!(matches!(*inner, CallError::NotCommitted(_)), "{inner:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn encoding_a_value_of_a_group_stops_at_the_limit() {
     const NEWS: Group<&str> = Group("news");
     let net = cluster(2).await;
@@ -168,6 +184,18 @@ async fn encoding_a_value_of_a_group_stops_at_the_limit() {
     NEWS.publish(&huge());
     assert_serialized(16);
     assert_stopped(NEWS.enter(&huge()).await.unwrap_err(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn measuring_a_value_for_a_local_listener_stops_at_the_limit_of_unread_values() {
+    const NEWS: Group<&str> = Group("news");
+    let net = cluster(1).await;
+    let _current = net.node("a").enter();
+    let _behind = NEWS.listen::<Vec<Text>>().await.unwrap();
+    for _ in 0..3 {
+        NEWS.publish(&huge());
+    }
+    assert_serialized(3 * 70);
 }
 
 #[test]
