@@ -246,6 +246,11 @@ fn an_error_in_a_secret_file_names_the_file_and_the_line_but_no_secret() {
             comment,
         ),
         (
+            format!("[hunter2-production]\n{SECRET}"),
+            ", line 1:",
+            comment,
+        ),
+        (
             format!("-----BEGIN PRIVATE KEY-----\n{SECRET}"),
             ", line 1:",
             comment,

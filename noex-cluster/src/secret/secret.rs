@@ -124,14 +124,20 @@ impl Secret {
         cleaned
     }
 
-    /// Returns `true` if the text consists of comments. A generated secret can begin like a
-    /// comment, but has no spaces.
+    /// Returns `true` if the text consists of comments, or is the header of a section. A generated
+    /// secret can begin like a comment, but has no spaces.
     pub(crate) fn is_comment(&self) -> bool {
         let is_marked = |line: &str| {
             let line = line.trim_start();
             line.is_empty() || COMMENT_MARKS.iter().any(|mark| line.starts_with(mark))
         };
-        self.0.contains([' ', '\t']) && self.0.lines().all(is_marked)
+        let is_in_name = |symbol: char| symbol.is_alphanumeric() || "-_. ".contains(symbol);
+        let name = self
+            .0
+            .strip_prefix('[')
+            .and_then(|rest| rest.strip_suffix(']'));
+        let is_section = name.is_some_and(|name| name.chars().all(is_in_name));
+        is_section || (self.0.contains([' ', '\t']) && self.0.lines().all(is_marked))
     }
 }
 
