@@ -376,7 +376,8 @@ tests:
       - { series: 'noex_canary_worse{job="shop",instance="a",program_version="3",reason="crash"}', values: _x5 1x2 stale }
     promql_expr_test:
       - { eval_time: 4m, expr: 'count(ALERTS{alertname="NoexCanaryFails"})', exp_samples: [] }
-      - { eval_time: 6m, expr: 'count(ALERTS{alertname="NoexCanaryFails",alertstate="firing",program_version="3",reason="crash"})', exp_samples: [{ value: 1 }] }
+      - { eval_time: 6m, expr: 'count(ALERTS{alertname="NoexCanaryFails",alertstate="firing"})', exp_samples: [{ value: 1 }] }
+      - { eval_time: 6m, expr: 'count(ALERTS{program_version="3",reason="crash"})', exp_samples: [{ value: 1 }] }
       - { eval_time: 9m, expr: 'count(ALERTS{alertname="NoexCanaryFails"})', exp_samples: [] }
 
   # The warnings of an overload raise no alert by themselves, also on a node that has stopped since.

@@ -496,7 +496,7 @@ impl Sink<'_> {
             (Self::Commit(keeper), change) => keeper.change(change),
             (Self::Caller(result), Change::Message(to, data, _)) => *result.lock() = Ok((to, data)),
             (Self::Caller(result), Change::Invalid(cause)) => {
-                *result.lock() = Err(StoreError::Codec(cause))
+                *result.lock() = Err(StoreError::Codec(cause));
             }
             (Self::Caller(_), _) => unreachable!("only a handler sets timers"),
         }

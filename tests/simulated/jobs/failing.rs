@@ -160,7 +160,11 @@ async fn too_large_arguments_fail_the_call_and_store_nothing() {
     let lab = Lab::of(0);
     let submit = lab.submit(Plain, vec![Vec::new(), vec![step(&"n".repeat(2 << 20))]]);
     let error = net.run_on("a", submit).await.unwrap_err();
-    assert!(error.to_string().contains("a job of"), "{error}");
+    let text = error.to_string();
+    assert!(
+        text.contains("the job `plain`") && text.contains("over the limit of 2097152"),
+        "{text}"
+    );
     assert_eq!(final_results(&net).await, []);
 }
 
