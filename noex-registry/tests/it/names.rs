@@ -322,7 +322,7 @@ async fn the_names_of_a_large_lost_node_go_in_slices_and_can_be_taken_meanwhile(
 
     network.lose(&nodes[1]);
     let successor = idle(&nodes[0]);
-    let own = registry(&nodes[0]).clone();
+    let own = registry(&nodes[0]);
     // A task that wakes itself gets a turn after each slice, unlike the body of a test.
     let take_meanwhile = poll_fn(move |cx| {
         let left = own.stats().registrations;

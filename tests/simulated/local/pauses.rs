@@ -125,7 +125,7 @@ struct Stage {
 
 #[noex::server(local)]
 impl Stage {
-    const fn init(handler: Handler, next: Option<ServerRef<Stage>>) -> Self {
+    const fn init(handler: Handler, next: Option<ServerRef<Self>>) -> Self {
         Self { handler, next }
     }
 

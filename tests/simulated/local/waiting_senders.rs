@@ -270,7 +270,7 @@ async fn a_cast_waits_for_room_on_a_runtime_without_timers() {
         Builder::new_current_thread()
             .build()
             .unwrap()
-            .block_on(send)
+            .block_on(send);
     };
     tokio::task::spawn_blocking(run).await.unwrap();
 
