@@ -156,13 +156,6 @@ impl AnyMailbox<'_> {
         let locked = self.locked.lock();
         self.header.claims_apply(&locked.state) && !self.header.has_room(locked.items.len() + 1)
     }
-
-    #[cold]
-    pub(super) fn is_turn_of_others(&self) -> bool {
-        let locked = self.locked.lock();
-        let ahead = self.header.senders_ahead(&locked.state, None);
-        ahead > 0 && self.header.free_places(&locked.state, locked.items.len()) <= ahead
-    }
 }
 
 impl Header {
@@ -178,9 +171,14 @@ impl Header {
         usize::from(self.may_be_claimed() && self.claims_apply(state))
     }
 
-    /// Returns the number of places that a sender must leave empty if it can wait. With a `claim`,
-    /// the sender uses up its turn.
-    pub(super) fn senders_ahead(&self, state: &State, claim: Option<&RoomClaim>) -> usize {
+    /// Returns the number of places that a sender must leave empty if it can wait, and finds `queued`
+    /// items in the queue. With a `claim`, the sender uses up its turn.
+    pub(super) fn senders_ahead(
+        &self,
+        state: &State,
+        queued: usize,
+        claim: Option<&RoomClaim>,
+    ) -> usize {
         if !self.may_be_claimed() || !self.update_claimed(state) {
             return 0;
         }
@@ -191,6 +189,8 @@ impl Header {
             (Some(claim), _) if claims.owns(claim) => {
                 claim.queue.lock().senders.take_turn(claim.number)
             }
+            // With room for every claim, the second lock is not needed.
+            (_, Some(queue)) if self.has_room(queued + Arc::strong_count(queue)) => return 0,
             (_, Some(queue)) => queue.lock().senders.len(),
             (_, None) => 0,
         };

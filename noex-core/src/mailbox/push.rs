@@ -66,11 +66,11 @@ impl<M> Mailbox<M> {
 
     /// Like [`push`](Self::push), for a sender that can wait. It leaves room for the senders that
     /// have waited longer.
-    pub(crate) fn push_in_turn(
-        &self,
-        message: M,
-        claim: Option<&RoomClaim>,
-    ) -> Result<(), PushError<M>> {
+    ///
+    /// # Errors
+    /// Returns the message in a [`PushError`] if it has to wait or the process has exited.
+    #[doc(hidden)]
+    pub fn push_in_turn(&self, message: M, claim: Option<&RoomClaim>) -> Result<(), PushError<M>> {
         self.push_locked(self.locked.lock(), message, IfFull::Wait(claim))
     }
 
@@ -294,7 +294,7 @@ impl Header {
         }
         let to_leave = match if_full {
             IfFull::Fail => self.claimed_places(state),
-            IfFull::Wait(claim) => self.senders_ahead(state, claim),
+            IfFull::Wait(claim) => self.senders_ahead(state, queued, claim),
             IfFull::Exceed => 0,
         };
         if self.has_room(queued + to_leave) {

@@ -154,13 +154,13 @@ impl<M> Mailbox<M> {
         self.as_any().is_last_place_claimed()
     }
 
-    /// Returns `true` if all room belongs to senders that wait for it, so that a new sender which
-    /// can wait has to queue behind them.
+    /// Returns `true` if senders may wait for room. A new sender that can wait must then use
+    /// [`push_in_turn`](Self::push_in_turn).
     #[doc(hidden)]
     #[must_use]
     #[inline]
-    pub fn is_turn_of_others(&self) -> bool {
-        self.header.may_be_claimed() && self.as_any().is_turn_of_others()
+    pub fn may_be_claimed(&self) -> bool {
+        self.header.may_be_claimed()
     }
 
     #[inline]

@@ -120,10 +120,10 @@ pub(crate) fn push<S: GenServer>(
     }
 
     let mailbox = process.mailbox();
-    if can_wait && mailbox.is_turn_of_others() {
-        return Some(Request::call(call, guard, TraceContext::current()));
-    }
     let pushed = match TraceContext::current() {
+        trace if can_wait && mailbox.may_be_claimed() => {
+            mailbox.push_in_turn(Request::call(call, guard, trace), None)
+        }
         None => mailbox.push_with(|| Request::Call(call, guard)),
         trace => Request::call(call, guard, trace).push_traced(mailbox),
     };

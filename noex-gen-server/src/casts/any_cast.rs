@@ -193,10 +193,7 @@ impl<S: GenServer> Outgoing<S> {
     /// Returns `true` if `process` has taken the message at once.
     #[inline]
     pub(super) fn try_push(&mut self, process: &Process<Request<S>>) -> bool {
-        if process.mailbox().is_turn_of_others() {
-            return false;
-        }
-        let pushed = push_request(process, self.take());
+        let pushed = push_in_turn(process, self.take());
         self.keep_refused(pushed).is_ok()
     }
 
@@ -371,6 +368,20 @@ pub(super) fn push_request<S: GenServer>(
     match TraceContext::current() {
         None => mailbox.push_with(|| Request::Cast(message)),
         trace => Request::cast(message, trace).push_traced(mailbox),
+    }
+}
+
+/// Like [`push_request`], for a cast that can wait, and so overtakes no waiting sender.
+#[cfg_attr(not(debug_assertions), inline(always))]
+pub(super) fn push_in_turn<S: GenServer>(
+    process: &Process<Request<S>>,
+    message: S::Cast,
+) -> Result<(), PushError<Request<S>>> {
+    let mailbox = process.mailbox();
+    if mailbox.may_be_claimed() {
+        mailbox.push_in_turn(request_of(message), None)
+    } else {
+        push_request(process, message)
     }
 }
 

@@ -8,7 +8,7 @@ use noex_core::mailbox::{PushError, RoomClaim};
 use noex_core::process::Process;
 use noex_core::{CallError, LocalNode, Target, TraceContext, effects};
 
-use super::any_cast::{Outgoing, Push, push_request, request_of};
+use super::any_cast::{Outgoing, Push, push_in_turn, push_request, request_of};
 use super::{AnyCast, Mode, Place, into_cast};
 use crate::durable::hold_cast;
 use crate::hosting::entity::table_target;
@@ -60,8 +60,7 @@ pub(crate) fn try_push<S: GenServer>(
 ) -> Result<(), CastError<S::Cast>> {
     let pushed = match cx {
         Some(cx) => process.poll_push(request_of(message), claim, cx),
-        None if process.mailbox().is_turn_of_others() => return Err(CastError::Full(message)),
-        None => push_request(process, message),
+        None => push_in_turn(process, message),
     };
     match pushed {
         Ok(()) => Ok(()),
