@@ -32,6 +32,10 @@ const INTERRUPTED_START_TIMEOUT: Duration = Duration::from_secs(1);
 /// With a single worker, one handler that never yields would stop all other servers of the node.
 const DEFAULT_WORKERS_MIN: usize = 2;
 
+/// After how many tasks a busy worker polls its sockets and timers. With tokio's default of 61, they
+/// would wait for 12 ms of time slices. See `docs/design/pauses.md`.
+const EVENT_INTERVAL: u32 = 16;
+
 /// Spawns a task that belongs to the current node.
 ///
 /// Use this function instead of `tokio::spawn` if several nodes share the tokio runtime. If the
@@ -183,6 +187,7 @@ fn runtime(
     }
     builder
         .enable_all()
+        .event_interval(EVENT_INTERVAL)
         .on_thread_start(move || LocalNode::bind_thread(Arc::clone(&node)))
         .build()
 }
@@ -484,4 +489,37 @@ fn refuse(message: &str) -> ExitCode {
         let _ignored = stderr::write_line(format!("{message}\n").as_bytes());
     }
     ExitCode::FAILURE
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+    use std::task::Poll;
+
+    use super::*;
+
+    #[test]
+    fn a_busy_worker_fires_a_timer_after_few_tasks() {
+        let runtime = runtime(Some(1), &Arc::default()).unwrap();
+        let busy = async {
+            let mut timer = Box::pin(tokio::time::sleep(Duration::from_millis(1)));
+            // The timer has a resolution of 1 ms, so it is due by then.
+            let due = timer.deadline() + Duration::from_millis(2);
+            let mut turns = 0;
+            poll_fn(|cx| {
+                if timer.as_mut().poll(cx).is_ready() {
+                    return Poll::Ready(turns);
+                }
+                while tokio::time::Instant::now() < due {
+                    std::hint::spin_loop();
+                }
+                turns += 1;
+                cx.waker().wake_by_ref();
+                Poll::Pending
+            })
+            .await
+        };
+        let turns = runtime.block_on(noex_core::task::spawn_on(runtime.handle(), busy));
+        assert!(turns.unwrap() <= 16);
+    }
 }

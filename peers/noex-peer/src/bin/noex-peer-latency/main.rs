@@ -16,6 +16,8 @@ use crate::remote::Client;
 fn main() {
     node::bind_thread();
     let mut builder = tokio_builder("mt2");
+    // The same as under `#[noex::main]`.
+    builder.event_interval(16);
     let bench = Bench::with_builder("noex", builder.on_thread_start(node::bind_thread));
     match bench.input() {
         "T0.local" => {
