@@ -78,9 +78,15 @@ impl Slices {
 /// Waits until the backlog is back to its `earlier` length. A loop can wake tasks faster than they
 /// run, and all later work would queue behind them.
 async fn wait_for_backlog(earlier: usize, deadline: Instant) {
+    let began = Instant::now();
     while backlog() > earlier && Instant::now() < deadline {
-        // While its own queue has a task, a worker rarely looks at the shared one.
-        sleep(BACKLOG_CHECK_INTERVAL).await;
+        // While its own queue has a task, a worker only takes one from the shared queue now and
+        // then. That is soon enough for a few tasks, but many need a worker without other work.
+        if began.elapsed() < SLICE_MIN {
+            let_others_run().await;
+        } else {
+            sleep(BACKLOG_CHECK_INTERVAL).await;
+        }
     }
 }
 
