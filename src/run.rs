@@ -510,7 +510,7 @@ mod tests {
                 if timer.as_mut().poll(cx).is_ready() {
                     return Poll::Ready(turns);
                 }
-                while tokio::time::Instant::now() < due {
+                while Instant::now() < due {
                     std::hint::spin_loop();
                 }
                 turns += 1;
@@ -519,7 +519,7 @@ mod tests {
             })
             .await
         };
-        let turns = runtime.block_on(noex_core::task::spawn_on(runtime.handle(), busy));
+        let turns = runtime.block_on(task::spawn_on(runtime.handle(), busy));
         assert!(turns.unwrap() <= 16);
     }
 }
