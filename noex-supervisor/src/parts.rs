@@ -9,6 +9,7 @@ pub use crate::schedule::Schedule;
 pub use crate::stop_child::{stop_child_with, stop_children};
 pub use crate::subtree::{Root, Subtree};
 pub use crate::supervisor::child_spec::{Movable, PlacedSpec};
+pub use crate::supervisor::has_given_up;
 pub use crate::supervisor::pool_backlog::{PoolBacklog, pool_backlogs};
 pub use crate::supervisor::remote_child::Blocked;
 pub use crate::supervisor::taken_name::{FailedStart, TakenName};

@@ -61,7 +61,6 @@ pub struct DistributedSupervisorBuilder {
     min_hosts: usize,
     pub(super) moves_all: bool,
     pub(super) move_after: Option<u32>,
-    pub(super) ignores_nested_workers: bool,
     pub(super) detects_late_aborts: bool,
     pub(super) is_at_most_once: bool,
     pub(crate) workers: Option<Workers>,
@@ -89,7 +88,6 @@ impl DistributedSupervisor {
             min_hosts: 1,
             moves_all: false,
             move_after: None,
-            ignores_nested_workers: false,
             detects_late_aborts: false,
             is_at_most_once: false,
             workers: None,
@@ -176,12 +174,8 @@ impl DistributedSupervisorBuilder {
     /// A crash counts as a failure, and so does a start that fails or times out. The count resets
     /// once the child has run for 5 s. Passing 0 has the same effect as passing 1.
     ///
-    /// If the child is a supervisor, the failures of each local worker in its tree count too, no
-    /// matter how far apart they are. The whole tree moves to another node when a worker's `init`
-    /// fails during a restart, and that worker has failed at least `failures` times in a row and
-    /// for at least 5 s. A hanging `init` only counts as a failure if the worker has a start
-    /// [timeout](noex_gen_server::Start::timeout). The move restarts all workers; to prevent that,
-    /// use [`ignore_nested_workers`](Self::ignore_nested_workers).
+    /// A child that is a supervisor moves as soon as it gives up. While it still retries a failing
+    /// worker, it stays on its node, so that its other workers keep running.
     ///
     /// The child moves when its next restart is due, and takes its mailbox with it. Each node whose
     /// supervisor includes the child is tried in turn. If there is no other node, the child
@@ -192,27 +186,6 @@ impl DistributedSupervisorBuilder {
     /// that node.
     pub const fn move_after(mut self, failures: u32) -> Self {
         self.move_after = Some(failures);
-        self
-    }
-
-    /// Makes [`move_after`](Self::move_after) count only the failures of a child itself. If the
-    /// child is a supervisor, its tree then stays on its node while a worker keeps failing, until
-    /// that supervisor reaches its restart limit.
-    ///
-    /// Use this option if the healthy workers of a tree have state in memory, or if they can't
-    /// start while a service is down that the failing worker needs.
-    ///
-    /// # Examples
-    /// ```
-    /// use noex::prelude::*;
-    ///
-    /// let shop = ChildSpec::supervisor("shop", || Supervisor::builder().start());
-    /// let trees = DistributedSupervisor::builder("trees").child(shop);
-    /// let trees = trees.move_after(3).ignore_nested_workers();
-    /// # drop(trees);
-    /// ```
-    pub const fn ignore_nested_workers(mut self) -> Self {
-        self.ignores_nested_workers = true;
         self
     }
 

@@ -5,7 +5,6 @@ use noex_core::{LocalNode, Pid};
 use noex_registry::ClaimHistory;
 use noex_supervisor::parts::{PlacedSpec, TakenName};
 use tokio::sync::oneshot;
-use tokio::time::Instant;
 
 use super::event::Input;
 use super::listed::ListedChild;
@@ -32,9 +31,6 @@ pub(super) struct Child {
     pub(super) taken: Option<Box<TakenName>>,
     /// Dropping it ends the wait of a start for a name, or for its claim in the store.
     pub(super) claiming: Option<oneshot::Sender<()>>,
-    /// When this host has tried to give the child away because of a worker, if the child has not
-    /// started here since.
-    pub(super) given_up_at: Option<Instant>,
 }
 
 impl Child {
@@ -48,7 +44,6 @@ impl Child {
             has_no_parcel: false,
             taken: None,
             claiming: None,
-            given_up_at: None,
         }
     }
 

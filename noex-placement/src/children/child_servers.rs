@@ -45,8 +45,6 @@ pub(super) struct Children {
     moves_all: bool,
     /// See [`DistributedSupervisorBuilder::move_after`].
     pub(super) move_after: Option<u32>,
-    /// See [`DistributedSupervisorBuilder::ignore_nested_workers`].
-    pub(super) ignores_nested_workers: bool,
     pub(super) workers: Option<Workers>,
     /// See [`DistributedSupervisorBuilder::list_name`].
     list_name: Option<Arc<str>>,
@@ -127,7 +125,6 @@ impl Children {
             outages: Outages::new(host, Some(Arc::clone(&builder.name))),
             supervisor: builder.name,
             move_after: builder.move_after,
-            ignores_nested_workers: builder.ignores_nested_workers,
             moves_all: builder.moves_all,
             workers: builder.workers,
             residences,
@@ -282,8 +279,7 @@ impl Servers for Children {
                 return Box::pin(ready(None));
             }
         };
-        let tried = local.subtree.tried_nodes(&self.node);
-        let packed = local.pack(&self.node, state, tried);
+        let packed = local.pack(&self.node, state);
         if local.subtree.plain_name().is_none() && local.named_children.is_empty() {
             return Box::pin(ready(packed));
         }

@@ -26,8 +26,6 @@ pub(super) enum Input {
     Exited(Exit),
     /// The answer to [`Output::AwaitWorkers`].
     WorkersEnded,
-    /// A worker below the child has failed as often as `move_after` allows.
-    WorkerKeepsFailing { worker: String, failures: u32 },
     /// The placement stops the child.
     Stop(End),
     /// The node must stop soon.
@@ -154,11 +152,8 @@ pub(super) enum Output {
     Report(Result<Pid, StartError>),
     /// Count a failure towards `move_after` and the status.
     CountFailure(Failure, String),
-    /// Ask the placement to move the running child, because of this worker.
-    AskToMove {
-        worker: String,
-        failures: u32,
-    },
+    /// The same for a supervisor that has given up. It has already retried, so it moves at once.
+    CountGivingUp(String),
     ExtendInitTimeout,
     /// Fail the messages that must not wait for another attempt.
     FailMail(ExitReason),

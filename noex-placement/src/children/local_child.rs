@@ -49,9 +49,6 @@ struct Parcel {
     /// The mailboxes of the workers below the child, by their kept names.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     workers: BTreeMap<Arc<str>, Vec<Carried>>,
-    /// The nodes that the child has left since one of its workers went down.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    tried: Vec<Creation>,
 }
 
 /// A decoded [`Parcel`].
@@ -63,7 +60,6 @@ pub(super) struct Arrival {
     pub(super) undecoded: Option<Bytes>,
     mail: Vec<Mail>,
     workers: SortedMap<Arc<str>, Vec<Mail>>,
-    tried: Vec<Creation>,
 }
 
 impl Arrival {
@@ -92,7 +88,6 @@ impl Arrival {
         let mut arrival = Self {
             from: Some(parcel.from),
             undecoded: parcel.state,
-            tried: parcel.tried,
             ..Self::default()
         };
 
@@ -120,10 +115,8 @@ impl Arrival {
             state,
             mail,
             workers,
-            tried,
             undecoded: _,
         } = self;
-        subtree.continue_tour(node, tried);
         if let Some(from) = from {
             let all = mail.iter().chain(workers.values().flatten());
             for message in all.filter_map(Mail::to_message) {
@@ -171,16 +164,11 @@ impl LocalChild {
         bytes
     }
 
-    pub(super) fn pack(
-        &mut self,
-        node: &LocalNode,
-        state: Option<Bytes>,
-        tried: Vec<Creation>,
-    ) -> Option<Bytes> {
+    pub(super) fn pack(&mut self, node: &LocalNode, state: Option<Bytes>) -> Option<Bytes> {
         self.is_packed = true;
         let seats = self.subtree.seats();
         let has_mail = !seats.is_empty() || !self.seat.lock().mail.is_empty();
-        if state.is_none() && !has_mail && tried.is_empty() {
+        if state.is_none() && !has_mail {
             return Some(Bytes::new());
         }
 
@@ -211,7 +199,6 @@ impl LocalChild {
             state,
             mail,
             workers,
-            tried,
         })
         .ok()
     }
@@ -284,8 +271,7 @@ impl LocalChild {
             None
         });
         self.fail(node, &CallError::Draining, |mail| !mail.is_cast());
-        // A parcel with only a tour would be reported as a lost state if no caretaker takes it.
-        if let Some(parcel) = self.pack(node, state, Vec::new())
+        if let Some(parcel) = self.pack(node, state)
             && !parcel.is_empty()
         {
             kept_on(node).keep(node, Key::of(&id), parcel);

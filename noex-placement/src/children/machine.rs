@@ -8,7 +8,7 @@ use std::mem::replace;
 use noex_core::{ExitReason, Pid};
 use noex_durable::Blame;
 use noex_gen_server::StartError;
-use noex_supervisor::parts::{Failure, PlacedSpec};
+use noex_supervisor::parts::{Failure, PlacedSpec, has_given_up};
 
 use super::event::{Exit, Gate, Input, Outcome, Output};
 use crate::EXIT_CAUSES;
@@ -111,14 +111,6 @@ impl Machine {
                 self.exited(pid, exit, is_moving, spec, out);
             }
             (Input::WorkersEnded, State::Ending { .. }) => self.workers_ended(out),
-            (
-                Input::WorkerKeepsFailing { worker, failures },
-                State::Running {
-                    is_moving: false, ..
-                },
-            ) if !self.is_once => {
-                out.push(Output::AskToMove { worker, failures });
-            }
             (Input::Stop(end), _) => self.stop(end, out),
             (Input::Hurry, _) => self.hurry(out),
             (Input::Left(fate), _) => self.left(fate, out),
@@ -133,7 +125,6 @@ impl Machine {
                 | Input::Started(_)
                 | Input::NamesAnnounced
                 | Input::Exited(_)
-                | Input::WorkerKeepsFailing { .. }
                 | Input::WorkersEnded,
                 _,
             ) => {}
@@ -330,7 +321,11 @@ impl Machine {
 
         let is_restarted = spec.is_restarted(&reason) || is_evicted(&reason);
         if is_restarted && !is_moving && EXIT_CAUSES.is_own_fault(&reason) {
-            out.push(Output::CountFailure(Failure::Crash, reason.to_string()));
+            if has_given_up(&reason) {
+                out.push(Output::CountGivingUp(reason.to_string()));
+            } else {
+                out.push(Output::CountFailure(Failure::Crash, reason.to_string()));
+            }
         }
         let finished = if is_restarted || is_moving {
             None

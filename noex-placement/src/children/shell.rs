@@ -9,7 +9,6 @@ use noex_durable::Urgency;
 use noex_gen_server::StartError;
 use noex_registry::NameKeeper;
 use noex_supervisor::parts::{FailedStart, Failure, Subtree};
-use tokio::time::Instant;
 
 use super::child::Event;
 use super::child_servers::Children;
@@ -127,18 +126,11 @@ impl Children {
                 }
             }
             Output::Report(result) => self.report_start(item, result),
-            Output::CountFailure(failure, error) => self.count_failure(item, failure, &error),
-            Output::AskToMove { worker, failures } => {
-                noex_core::info!(
-                    supervisor = %Escaped(&self.supervisor), child = child.spec.id(),
-                    worker, failures,
-                    "worker keeps failing to start: its tree moves to another node, if one can run it"
-                );
-                child.given_up_at = Some(Instant::now());
-                child.local().subtree.begin_tour();
-                let item = Arc::clone(item);
-                self.inputs
-                    .push_back(plan::Input::WorkerKeepsFailing { item });
+            Output::CountFailure(failure, error) => {
+                self.count_failure(item, failure, &error, self.move_after);
+            }
+            Output::CountGivingUp(error) => {
+                self.count_failure(item, Failure::Crash, &error, self.move_after.and(Some(1)));
             }
             Output::ExtendInitTimeout => child.local().slow_inits += 1,
             Output::FailMail(reason) => child.local().start_failed(node, &reason),
@@ -198,14 +190,14 @@ impl Children {
         }
     }
 
-    /// Counts a failure, and tells the placement if the child should move because of it.
-    fn count_failure(&mut self, item: &ItemId, failure: Failure, error: &str) {
+    /// Counts a failure, and tells the placement to move the child if it has failed `limit` times.
+    fn count_failure(&mut self, item: &ItemId, failure: Failure, error: &str, limit: Option<u32>) {
         if self.workers.is_some() {
             return;
         }
         let child = self.children[item].spec.id();
         let failures = self.outages.failed(&self.node, child, failure, &error);
-        if self.move_after.is_some_and(|limit| failures >= limit) {
+        if limit.is_some_and(|limit| failures >= limit) {
             noex_core::info!(
                 supervisor = %Escaped(&self.supervisor), child, failures,
                 "child keeps failing: its restart is left to another node, if one can run it"

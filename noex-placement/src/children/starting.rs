@@ -129,18 +129,9 @@ impl Children {
         child.seat_arrival(&self.node);
         let spec = child.spec.clone();
         let is_dynamic = child.listed.is_some();
-        let given_up_at = child.given_up_at.take();
         let local = child.local();
         let keeper = NameKeeper::new(&self.node, item);
         local.subtree.prepare_start(&keeper);
-        if let Some(given_up_at) = given_up_at {
-            local.subtree.came_back(given_up_at.into_std());
-        }
-        if let Some(limit) = self.move_after
-            && !self.ignores_nested_workers
-        {
-            watch_workers(&local.subtree, self.host, limit);
-        }
         let root = Root::new(local.subtree.clone(), keeper);
         local.root = Some(root.clone());
         let slow_inits = local.slow_inits;
@@ -212,16 +203,6 @@ impl Children {
     }
 }
 
-/// Tells `host` when a worker below a child is down, and has failed `limit` times in a row.
-fn watch_workers(subtree: &Subtree, host: Pid, limit: u32) {
-    subtree.on_worker_down(move |node, root, worker, failures| {
-        if failures >= limit {
-            let worker = worker.to_owned();
-            Event::InputFor(root, Input::WorkerKeepsFailing { worker, failures }).post(node, host);
-        }
-    });
-}
-
 /// What a child needs before it starts.
 struct Claims {
     in_store: Option<Claim>,
@@ -286,9 +267,9 @@ impl Starting {
         let logged = self.log_if_slow(&mut start);
         let supervisor = Some(&*self.supervisor);
         let watched = watch_start(node, self.host, supervisor, self.spec.id(), logged);
-        let outcome = match self.within_init_timeout(slow_inits, watched).await {
-            Some(result) => StartOutcome::from(result),
-            None => match new_process() {
+        let outcome = match timeout(init_timeout(slow_inits), watched).await {
+            Ok(result) => StartOutcome::from(result),
+            Err(_elapsed) => match new_process() {
                 Some(pid) => {
                     node.end_process(pid, ExitReason::Killed);
                     StartOutcome::TimedOut
@@ -311,28 +292,6 @@ impl Starting {
             }
         }
         outcome
-    }
-
-    /// Waits for `start`, or returns `None` if it takes too long.
-    ///
-    /// The workers that fail in a tree on a tour must not get their healthy siblings killed. A
-    /// connection often times out after just as long as an `init`, and the retry of an earlier
-    /// worker can come on top. So such a tree gets four times as long, and gets that time again
-    /// whenever it has got past a failing worker.
-    async fn within_init_timeout<F: Future>(&self, slow_inits: u32, start: F) -> Option<F::Output> {
-        let mut limit = init_timeout(slow_inits);
-        if self.subtree.excuses_workers() {
-            limit = limit.saturating_mul(4);
-        }
-        let mut start = pin!(start);
-        loop {
-            if let Ok(result) = timeout(limit, &mut start).await {
-                return Some(result);
-            }
-            if !self.subtree.take_excused_start() {
-                return None;
-            }
-        }
     }
 
     /// Waits for `start`, and names a dynamic child that keeps its caller waiting.

@@ -151,11 +151,7 @@ impl World {
                 self.put(Input::DelayOver);
                 self.put(Input::RetryAnnounced);
             }
-            11 => self.put(Input::WorkerKeepsFailing {
-                worker: "worker".into(),
-                failures: 3,
-            }),
-            12..15 => self.put(Input::NamesAnnounced),
+            11..15 => self.put(Input::NamesAnnounced),
             15..18 if self.is_dynamic && !self.is_started => self.step_elsewhere(),
             _ => self.answer(),
         }
@@ -342,7 +338,7 @@ impl World {
                 self.has_restart_caller
             }
             Output::Report(_) => self.is_dynamic,
-            Output::AskToMove { .. } | Output::CountFailure(Failure::Crash, _) => !self.runs_once,
+            Output::CountGivingUp(_) | Output::CountFailure(Failure::Crash, _) => !self.runs_once,
             _ => true,
         }
     }

@@ -132,8 +132,6 @@ pub(crate) enum Input {
     Progressed { item: ItemId },
     /// The server of an item has failed so often that another host should make the next attempt.
     KeepsFailing { item: ItemId },
-    /// The same for a worker below the server, which itself still runs.
-    WorkerKeepsFailing { item: ItemId },
     /// The server of an item has ended, or has failed to start.
     ServerEnded { item: ItemId, is_restarted: bool },
     /// Other nodes were told that these items are about to move, so callers now wait for the next

@@ -81,7 +81,6 @@ impl Placement {
             Input::HostItems { node, items } => self.host_items(node, items, now),
             Input::HostGone { node, was_lost } => self.host_gone(node, was_lost, now),
             Input::KeepsFailing { item } => self.failing.keeps_failing(item),
-            Input::WorkerKeepsFailing { item } => self.worker_keeps_failing(item, now),
             Input::Progressed { item } => self.items.progressed(&item),
             Input::HolderChanged {
                 item,
@@ -344,17 +343,6 @@ impl Placement {
         match self.failing.next_host(&item, &self.hosts, &self.items, now) {
             Some(to) => self.give_up(item, to, now),
             None => self.items.start(item, now, &mut self.outputs),
-        }
-    }
-
-    /// Moves a running server if another host can take it. Otherwise the server keeps running.
-    fn worker_keeps_failing(&mut self, item: ItemId, now: Instant) {
-        if !self.items.get(&item).is_some_and(Item::is_running) {
-            return;
-        }
-        self.failing.keeps_failing(Arc::clone(&item));
-        if let Some(to) = self.failing.next_host(&item, &self.hosts, &self.items, now) {
-            self.give_up(item, to, now);
         }
     }
 

@@ -155,17 +155,6 @@ impl Outages {
         self.with_streaks(|streaks| drop(streaks.remove(child)));
     }
 
-    /// Returns `true` if a child has been failing for some seconds.
-    pub(crate) fn is_down(&self, child: &str) -> bool {
-        let mut is_down = false;
-        self.with_streaks(|streaks| {
-            is_down = streaks
-                .get(child)
-                .is_some_and(|streak| streak.is_down(now()));
-        });
-        is_down
-    }
-
     /// Forgets the children that should no longer run, and those that have recovered.
     pub(crate) fn retain(&self, should_run: impl Fn(&str) -> bool) {
         self.with_streaks(|streaks| {

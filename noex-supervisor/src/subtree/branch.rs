@@ -9,7 +9,6 @@ use noex_registry::NameKeeper;
 use parking_lot::{Mutex, RwLock};
 
 use super::Subtree;
-use crate::Strategy;
 
 /// A distributed child, or a supervisor below it. Its descendants find it until it is dropped.
 #[derive(Debug)]
@@ -87,36 +86,10 @@ impl Branch {
         false
     }
 
-    /// Tells the host that a `child` of this supervisor is down, and has failed to start again. Slow
-    /// failures never reach the restart limit, so the host would not learn of them otherwise.
-    pub(crate) fn worker_down(&self, node: &LocalNode, child: &str, failures: u32) {
-        let root = *self.line.last().expect("it has its own process");
-        self.subtree.worker_down(node, root, child, failures);
-    }
-
-    /// Records whether this supervisor runs all the children that it should.
-    pub(crate) fn set_complete(&self, node: &LocalNode, is_complete: bool) {
-        self.subtree
-            .set_complete(node, &self.keeper, self.line[0], is_complete);
-    }
-
-    /// Returns `true` if this supervisor should start although a child fails to, because the tree
-    /// is on a [tour](super::tour).
-    pub(crate) fn excuses_failed_start(&self, strategy: Strategy) -> bool {
-        let is_root = self.line.len() == 1;
-        self.subtree
-            .excuses_failed_start(is_root && strategy == Strategy::OneForAll)
-    }
-
-    /// Tells the host that the start of the tree has got past a child that has failed.
-    pub(crate) fn note_excused_start(&self) {
-        self.subtree.0.lock().tour.note_excused_start();
-    }
-
     /// Returns `true` if the distributed child stops to leave this node, and the states of its
-    /// workers should be logged as lost. A tour only logs that for its first move.
+    /// workers should be logged as lost.
     pub(crate) fn leaves_states_behind(&self) -> bool {
-        self.subtree.is_leaving() && !self.subtree.is_moving_on()
+        self.subtree.is_leaving()
     }
 
     /// Logs that the state of a movable `child` of this supervisor stays behind.

@@ -2,8 +2,6 @@
 //! with it. The rules are in `docs/design/nested-workers.md`.
 
 mod names;
-mod tour;
-mod failing;
 mod branch;
 mod worker;
 

@@ -13,18 +13,15 @@ use noex_registry::NameKeeper;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
-use super::failing::{OnWorkerDown, now};
-use super::tour::Tour;
-
 /// How long workers have to exit after their supervisor was killed.
 const ORPHAN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What the host of a distributed child shares with the supervisors below that child.
 #[derive(Debug, Clone, Default)]
-pub struct Subtree(pub(super) Arc<Mutex<State>>);
+pub struct Subtree(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
-pub(super) struct State {
+struct State {
     names: SortedMap<Arc<str>, KeptName>,
     /// The names for which no running supervisor has a child.
     unused: SortedSet<Arc<str>>,
@@ -33,11 +30,6 @@ pub(super) struct State {
     is_leaving: bool,
     /// When stopping workers leave the rest of their messages to the next node.
     backlog_deadline: Option<Instant>,
-    /// The process of the distributed child, until its workers have had the chance to take the
-    /// names that it has started with.
-    new_root: Option<Pid>,
-    pub(super) tour: Tour,
-    pub(super) on_worker_down: Option<OnWorkerDown>,
 }
 
 #[derive(Debug, Default)]
@@ -64,20 +56,20 @@ impl Subtree {
         state.is_leaving = false;
         state.plain_name = None;
         state.backlog_deadline = None;
-        state.new_root = None;
-        state.tour.starting(now());
         let names = state.names.keys().cloned().collect();
         drop(state);
         keeper.claim(names);
     }
 
-    /// Records that the distributed child has started as `root`.
+    /// Retires the names that no worker has taken, once the distributed child has started as `root`.
     pub fn started(&self, node: &LocalNode, keeper: &NameKeeper, root: Pid) {
-        let mut state = self.0.lock();
-        state.tour.started(now());
-        state.new_root = Some(root);
-        drop(state);
-        self.retire_untaken(node, keeper);
+        self.retire_unused(node, keeper, &|line| !line.contains(&root));
+    }
+
+    /// Returns `false`.
+    #[must_use]
+    pub const fn is_setting_out(&self) -> bool {
+        false
     }
 
     /// Retires all names, because the distributed child is not restarted.
@@ -220,43 +212,12 @@ impl Subtree {
         orphans
     }
 
-    /// Records whether `supervisor` runs all the children that it should.
-    pub(super) fn set_complete(
-        &self,
-        node: &LocalNode,
-        keeper: &NameKeeper,
-        supervisor: Pid,
-        is_complete: bool,
-    ) {
-        let is_alive = |pid| node.is_alive(pid);
-        let mut state = self.0.lock();
-        state
-            .tour
-            .set_complete(supervisor, is_complete, is_alive, now());
-        drop(state);
-        self.retire_untaken(node, keeper);
-    }
-
     pub(super) fn is_leaving(&self) -> bool {
         self.0.lock().is_leaving
     }
 
     pub(super) fn backlog_deadline(&self) -> Option<Instant> {
         self.0.lock().backlog_deadline
-    }
-
-    /// Retires the names that no worker has taken since the distributed child began to start. In a
-    /// tour, this waits for the workers that come after a failing one.
-    fn retire_untaken(&self, node: &LocalNode, keeper: &NameKeeper) {
-        let mut state = self.0.lock();
-        if state.tour.lacks_workers() {
-            return;
-        }
-        let Some(root) = state.new_root.take() else {
-            return;
-        };
-        drop(state);
-        self.retire_unused(node, keeper, &|line| !line.contains(&root));
     }
 
     fn remove(&self, name: &str) -> Vec<Mail> {

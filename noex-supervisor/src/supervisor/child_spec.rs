@@ -130,8 +130,6 @@ pub struct ChildSpec {
     has_own_shutdown: bool,
     pub(crate) kind: ChildKind,
     pub(crate) is_significant: bool,
-    /// Whether even a failed start uses up the closure.
-    pub(super) is_single_use: bool,
     movable: Option<&'static Movable>,
     /// The closure that starts the child. `None` after a temporary child has started, because it is
     /// never started again.
@@ -187,9 +185,7 @@ impl ChildSpec {
             Some(start) => Ok(start),
             None => Err(StartError::Init(ExitReason::error(USED))),
         };
-        let mut spec = Self::of_server(id.into(), take);
-        spec.is_single_use = true;
-        spec.restart(Restart::Temporary)
+        Self::of_server(id.into(), take).restart(Restart::Temporary)
     }
 
     fn of_server<S: GenServer>(
@@ -292,7 +288,6 @@ impl ChildSpec {
             has_own_shutdown: false,
             kind: ChildKind::Worker,
             is_significant: false,
-            is_single_use: false,
             movable: None,
             remote: None,
             start: Some(Arc::new(move |parent, given| start(parent, given))),

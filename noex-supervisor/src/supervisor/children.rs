@@ -8,7 +8,6 @@ use noex_core::Pid;
 use serde::{Deserialize, Serialize};
 
 use super::child_spec::{ChildId, ChildKind, ChildSpec};
-use super::excused::EXCUSED_DELAY;
 use crate::{Restart, RestartDelay};
 
 /// The state of a child.
@@ -103,8 +102,6 @@ pub(super) struct Child {
     /// Whether it has not been started since the last [loss of a node](super::lost_node) that
     /// counted.
     pub(super) predates_last_loss: bool,
-    /// Whether the supervisor has [started without it](super::excused), and it has not run since.
-    pub(super) is_excused: bool,
 }
 
 impl Child {
@@ -121,11 +118,7 @@ impl Child {
         }
         let wait = delay.after(self.restarts);
         self.restarts = self.restarts.saturating_add(1);
-        if self.is_excused && wait.is_zero() {
-            EXCUSED_DELAY
-        } else {
-            wait
-        }
+        wait
     }
 
     /// Returns `true` for a remote child that runs on the same node as `other`.
@@ -173,7 +166,6 @@ impl Children {
             has_mailbox: false,
             has_free_restart: false,
             predates_last_loss: false,
-            is_excused: false,
         };
         self.by_index.insert(index, child);
         true

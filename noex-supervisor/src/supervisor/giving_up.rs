@@ -17,7 +17,9 @@ pub(super) fn restarted_too_often(child: &str) -> ExitReason {
     ExitReason::ShutdownWith(format!("{TOO_OFTEN}, most recently `{child}`").into())
 }
 
-pub(crate) fn has_given_up(reason: &ExitReason) -> bool {
+/// Returns `true` if `reason` is that of a supervisor that has given up.
+#[must_use]
+pub fn has_given_up(reason: &ExitReason) -> bool {
     let ExitReason::ShutdownWith(text) = reason else {
         return false;
     };

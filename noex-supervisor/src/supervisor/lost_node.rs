@@ -88,7 +88,7 @@ impl Machine {
     /// Counts the restart of a child, unless it is free. Returns `false` if the limit is reached.
     pub(super) fn admit_restart(&mut self, id: &str, now: Instant) -> bool {
         if let Some(child) = self.children.find_mut(id)
-            && (child.has_free_restart || child.is_excused)
+            && child.has_free_restart
         {
             child.has_free_restart = false;
             return true;

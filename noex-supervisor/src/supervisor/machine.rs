@@ -65,7 +65,6 @@ impl Machine {
                 }
             }
             Input::StartFailed(error) => self.start_failed(error, now),
-            Input::StartExcused => self.start_excused(now),
             Input::Stopped => self.stopped(),
             Input::DrainFailed(reason) => self.drain_failed(&reason, now),
             Input::Exited { pid, reason } => self.exited(pid, &reason, now),
@@ -213,7 +212,6 @@ impl Machine {
             child.is_taking_over = false;
             child.has_free_restart = false;
             child.predates_last_loss = false;
-            child.is_excused = false;
             child.has_mailbox = self.rules.keeps_mailboxes;
             child.spec.started();
         }
@@ -277,7 +275,7 @@ impl Machine {
             Work::Starting => {
                 self.end(giving_up::not_started(&id, &error));
             }
-            Work::Restarting(_) if !self.retries_start(&id) => self.child_finished(&id),
+            Work::Restarting(_) if self.is_temporary(&id) => self.child_finished(&id),
             Work::Restarting(first) => {
                 let first = Arc::clone(first);
                 if first != id && self.state(&first) == Some(ChildState::Restarting) {
@@ -287,7 +285,7 @@ impl Machine {
                 }
                 self.steps.clear();
                 self.work = Work::Idle;
-                self.retry_start(id, now);
+                self.postpone(id, now);
             }
             Work::Requested(request) => {
                 if *request == Request::Start {
@@ -300,14 +298,6 @@ impl Machine {
             }
             Work::Idle | Work::Ending(_) | Work::Ended => self.close_mailbox(&id),
         }
-    }
-
-    pub(super) fn retry_start(&mut self, id: ChildId, now: Instant) {
-        // The mailbox of a temporary child ends with its process.
-        if self.is_temporary(&id) {
-            self.close_mailbox(&id);
-        }
-        self.postpone(id, now);
     }
 
     fn stopped(&mut self) {
@@ -469,8 +459,7 @@ impl Machine {
         let id_of = |child: &&Child| Arc::clone(&child.spec.id);
         let running = |child: &&&Child| child.state.pid().is_some();
         let starts = |child: &&&Child| {
-            (child.spec.restart != Restart::Temporary || child.is_excused)
-                && child.state != ChildState::Standby
+            child.spec.restart != Restart::Temporary && child.state != ChildState::Standby
         };
         let stops = affected.iter().rev().filter(running).map(id_of);
         let starts = affected.iter().filter(starts).map(id_of);
@@ -605,8 +594,6 @@ pub(super) enum Input {
     NameReleased(ChildId),
     /// The start in progress has failed.
     StartFailed(StartError),
-    /// The start in progress has failed, but the supervisor [starts anyway](super::excused).
-    StartExcused,
     /// The stop in progress is complete.
     Stopped,
     /// The stop in progress is complete, but the child has failed with this reason. It has left

@@ -9,7 +9,6 @@ mod machine;
 mod lost_node;
 mod giving_up;
 mod nested_start;
-mod excused;
 mod kept_child;
 mod notices;
 mod shell;
@@ -40,4 +39,4 @@ pub use server::{SupervisorCall, SupervisorClient};
 pub use task_supervisor::{SpawnTask, TaskSupervisor};
 
 pub(crate) use child_spec::ChildId;
-pub(crate) use giving_up::has_given_up;
+pub use giving_up::has_given_up;

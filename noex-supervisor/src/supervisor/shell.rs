@@ -213,9 +213,6 @@ impl Shell {
         let mut outcome = Outcome::default();
         // The starts and stops that have to wait, the innermost last.
         let mut waiting: Vec<Waiting> = Vec::new();
-        if matches!(self.machine.work, Work::Restarting(_)) {
-            self.set_complete(false);
-        }
         loop {
             let Some(output) = self.machine.poll_output() else {
                 self.end_reservations();
@@ -298,9 +295,6 @@ impl Shell {
             self.kept.values_mut().for_each(KeptChild::stop_watching);
         }
         self.timer.set(self.machine.poll_timeout());
-        if self.machine.work == Work::Idle {
-            self.set_complete(self.machine.poll_timeout().is_none());
-        }
         self.retire_unused_names();
         outcome
     }
@@ -536,15 +530,6 @@ impl Shell {
         }
     }
 
-    /// Tells the enclosing distributed child whether no child of this supervisor awaits a restart.
-    fn set_complete(&self, is_complete: bool) {
-        if let Some(branch) = &self.branch
-            && self.machine.rules.kind == SupervisorKind::Static
-        {
-            branch.set_complete(&self.node, is_complete);
-        }
-    }
-
     /// Gives up the global names that ended supervisors have left, unless a restart is due.
     fn retire_unused_names(&self) {
         if let Some(branch) = &self.branch
@@ -596,17 +581,7 @@ impl Shell {
     fn record_failure(&mut self, child: &str, failure: Failure, error: &dyn Display) {
         // The children of a dynamic supervisor have no names that an operator would know.
         if self.machine.rules.kind == SupervisorKind::Static {
-            let failures = self.outages.failed(&self.node, child, failure, error);
-            // The failure of a remote child says nothing about this node.
-            if let Some(branch) = &self.branch
-                && failure == Failure::Start
-                && matches!(self.machine.work, Work::Restarting(_))
-                && let Some(found) = self.children().find(child)
-                && !found.spec.is_remote()
-                && self.outages.is_down(child)
-            {
-                branch.worker_down(&self.node, child, failures);
-            }
+            self.outages.failed(&self.node, child, failure, error);
         }
     }
 
@@ -660,12 +635,11 @@ impl Shell {
                 Input::StartFailed(error)
             }
             Err(FailedStart::Other(error)) => {
-                let is_excused = self.excuses_failed_start();
-                let next = if self.is_removed_after_failed_start(child, is_excused) {
+                let is_removed = matches!(self.machine.work, Work::Restarting(_))
+                    && self.machine.is_temporary(child);
+                let next = if is_removed {
                     self.outages.forget(child);
                     "not restarting it"
-                } else if is_excused {
-                    "trying again"
                 } else {
                     self.machine.work.after_failed_start()
                 };
@@ -674,34 +648,9 @@ impl Shell {
                     error = error.to_string(),
                     "child failed to start: {next}"
                 );
-                if is_excused {
-                    if let Some(branch) = &self.branch {
-                        branch.note_excused_start();
-                    }
-                    Input::StartExcused
-                } else {
-                    Input::StartFailed(error)
-                }
+                Input::StartFailed(error)
             }
         }
-    }
-
-    /// Returns `true` if the supervisor goes on without a child whose start has just failed.
-    fn is_removed_after_failed_start(&self, child: &str, is_excused: bool) -> bool {
-        if is_excused {
-            let found = self.children().find(child);
-            return found.is_some_and(|found| found.spec.is_single_use);
-        }
-        matches!(self.machine.work, Work::Restarting(_)) && !self.machine.retries_start(child)
-    }
-
-    /// Returns `true` if this supervisor is starting, and should do so without a child that fails.
-    fn excuses_failed_start(&self) -> bool {
-        let Some(branch) = &self.branch else {
-            return false;
-        };
-        self.machine.work == Work::Starting
-            && branch.excuses_failed_start(self.machine.rules.strategy)
     }
 }
 

@@ -219,66 +219,6 @@ async fn contract_c97_the_status_names_a_child_that_aborts_its_processes_late() 
 }
 
 #[tokio::test]
-#[ignore = "takes long: each failure takes 2 s"]
-async fn contract_c96_a_tree_leaves_a_process_in_which_its_worker_fails_slowly() {
-    for (id, fault) in [("tree", "2000"), ("timed", "hang"), ("patient", "0")] {
-        let arena = Arena::with_hosts(2, PLAIN);
-        let broken = arena.start(id);
-        ask(&arena.hosts[&broken], &format!("break {fault}"));
-        let crash = Instant::now();
-        arena.ask(&format!("crash {id}"));
-        eventually_within(TIMEOUT, "the tree moves", async || {
-            let place = arena.ask(&format!("place {id}"));
-            place.starts_with("host") && place != broken
-        })
-        .await;
-        println!("measured: {id} has moved after {:?}", crash.elapsed());
-        // The first start, four failures until 5 s have passed, one during the move, and the last.
-        assert!(arena.starts_of(id) <= 7);
-    }
-}
-
-#[tokio::test]
-#[ignore = "takes long: the tree waits on each node"]
-async fn contract_c96_a_tree_whose_worker_fails_in_every_process_comes_back_and_stays() {
-    let program = example("test_store_node");
-    tour(&program, &[&program, &program]).await;
-}
-
-/// Starts a tree on a host that runs `first`, and then breaks its worker on all hosts.
-pub(crate) async fn tour(first: &Path, others: &[&Path]) {
-    let mut arena = Arena::new(first);
-    let home = arena.join(first, PLAIN);
-    assert_eq!(arena.start("patient"), home);
-    let others = Vec::from_iter(others.iter().map(|program| arena.join(program, PLAIN)));
-    for host in arena.hosts.values() {
-        ask(host, "break 0");
-    }
-    arena.ask("crash patient");
-
-    let starts = |host: &String| arena.hosts[host].output().lines_with(&["started"]).len();
-    eventually_within(TIMEOUT, "the tree tries each host", async || {
-        others.iter().all(|host| starts(host) > 0)
-    })
-    .await;
-    // The worker fails for longer than it did before the first move.
-    let before = starts(&home);
-    eventually_within(TIMEOUT, "the tree stays", async || {
-        starts(&home) >= before + 6
-    })
-    .await;
-    for host in &others {
-        assert!(starts(host) <= 4, "{host}");
-    }
-
-    ask(&arena.hosts[&home], "break");
-    eventually_within(TIMEOUT, "the worker recovers", async || {
-        arena.ask("place patient") == home
-    })
-    .await;
-}
-
-#[tokio::test]
 #[ignore = "takes long: a node is frozen for some seconds"]
 async fn contract_c96_a_frozen_process_reorders_no_cast() {
     let program = example("test_store_node");
@@ -342,22 +282,4 @@ fn contract_c97_second_names_and_subtrees_answer_as_soon_as_another_process_has_
             arena.start(&format!("{kind}{number}"));
         }
     }
-}
-
-#[tokio::test]
-async fn contract_c96_the_log_names_the_option_when_a_tree_moves_without_its_names() {
-    let mut arena = Arena::with_hosts(1, PLAIN);
-    arena.start("tree");
-    arena.start("timed");
-    arena.join(&example("test_store_node"), PLAIN);
-    assert!(arena.host("host0").terminate(TIMEOUT).await.success());
-    eventually_within(TIMEOUT, "the log names the option", async || {
-        !arena.logged("keep_global_names").is_empty()
-    })
-    .await;
-    let lines = arena.logged("keep_global_names");
-    assert!(
-        lines.len() == 1 && lines[0].contains("games/tree"),
-        "{lines:?}"
-    );
 }

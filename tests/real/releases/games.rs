@@ -3,7 +3,7 @@
 use noex_testkit::eventually_within;
 
 use super::program::{Program, Release};
-use crate::placement::games::{Arena, CAREFUL, PLAIN, TIMEOUT, tour};
+use crate::placement::games::{Arena, CAREFUL, PLAIN, TIMEOUT};
 
 const GAMES: usize = 9;
 
@@ -76,13 +76,4 @@ async fn a_host_without_the_option_repeats_a_task_that_should_run_at_most_once()
         arena.starts_of("task") == 2
     })
     .await;
-}
-
-#[tokio::test]
-#[ignore = "takes long, and needs the latest release: `scripts/releases.sh node`"]
-async fn contract_c96_a_tree_that_fails_everywhere_comes_back_through_the_latest_release() {
-    let old = Release::latest().program().path;
-    let new = Program::current().path;
-    tour(&new, &[&old, &new]).await;
-    tour(&old, &[&new]).await;
 }

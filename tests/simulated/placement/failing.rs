@@ -12,7 +12,7 @@ use test_servers::fragile::{
 };
 use test_servers::lists::{millis, secs};
 use test_servers::log::Log;
-use tokio::time::{Duration, sleep};
+use tokio::time::sleep;
 
 /// The health of each node, and what its children have done.
 #[derive(Default)]
@@ -251,107 +251,6 @@ async fn a_supervisor_whose_worker_keeps_failing_is_down_and_moves() {
     }
 }
 
-/// Starts a tree with one worker on `a`, and then lets the worker crash and meet `health` there.
-async fn crash_worker(
-    health: Health,
-    timeout: Option<Duration>,
-    delay: Duration,
-) -> (TestCluster, Arc<Ward>) {
-    crash_worker_beside(None, health, timeout, delay).await
-}
-
-async fn crash_worker_beside(
-    sibling: Option<ChildSpec>,
-    health: Health,
-    timeout: Option<Duration>,
-    delay: Duration,
-) -> (TestCluster, Arc<Ward>) {
-    let net = cluster(2).await;
-    let ward = Arc::<Ward>::default();
-    let around = ward.shared();
-    let worker = ChildSpec::new("worker", move || {
-        let start = Fragile::start(Arc::clone(&around)).name(Global("worker"));
-        match timeout {
-            Some(timeout) => start.timeout(timeout),
-            None => start,
-        }
-    });
-    let delay = RestartDelay {
-        first: delay,
-        max: delay,
-    };
-    // The limit of restarts is out of reach, so this supervisor never gives up.
-    let inner = Supervisor::builder()
-        .intensity(100, secs(1))
-        .restart_delay(delay)
-        .child(worker)
-        .children(sibling);
-    let inner = ChildSpec::supervisor("inner", move || inner.clone().start());
-    let tree = Supervisor::builder().keep_global_names().child(inner);
-    let builder = DistributedSupervisor::builder("all")
-        .child(ChildSpec::supervisor("tree", move || tree.clone().start()))
-        .move_after(3);
-    for node in ["a", "b"] {
-        net.run_on(node, builder.clone().start()).await.unwrap();
-        sleep(secs(1)).await;
-    }
-    assert_eq!(ward.take_starts(), ["a"]);
-
-    ward.set(&["a"], health);
-    net.run_on("b", async { Global("worker").crash() })
-        .await
-        .unwrap();
-    (net, ward)
-}
-
-#[tokio::test(start_paused = true)]
-async fn contract_c96_a_tree_moves_however_slowly_its_worker_fails_to_start() {
-    // The last number is that of the attempts until the worker has failed for 5 s. Without a delay,
-    // one more attempt begins before the move does.
-    for (health, timeout, delay, attempts) in [
-        (Health::Fails(secs(2)), None, secs(0), 4 + 1),
-        (Health::Slow(secs(9_999)), Some(secs(3)), secs(0), 3 + 1),
-        (BROKEN, None, secs(1), 5),
-    ] {
-        let (net, ward) = crash_worker(health, timeout, delay).await;
-        sleep(secs(20)).await;
-        let mut expected = vec!["a"; attempts];
-        expected.push("b");
-        assert_eq!(ward.take_starts(), expected, "{health:?}");
-        let call = async { Global("worker").node_name().await };
-        assert_eq!(net.run_on("a", call).await.unwrap(), "b");
-        assert_eq!(down(&net, &["a", "b"]), [""; 0]);
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn contract_c96_a_worker_that_fails_on_every_node_does_not_keep_its_sibling_down() {
-    for (health, delay) in [(Health::Fails(secs(2)), secs(0)), (BROKEN, secs(1))] {
-        let healthy = Arc::<Ward>::default().shared();
-        let sibling = ChildSpec::new("sibling", move || {
-            Fragile::start(Arc::clone(&healthy)).name(Global("sibling"))
-        });
-        let (net, ward) = crash_worker_beside(Some(sibling), health, None, delay).await;
-        ward.set(&["b"], health);
-        sleep(secs(30)).await;
-        assert!(ward.take_starts().contains(&"b".to_owned()));
-
-        let sibling = net.run_on("b", Global("sibling").wait_for_holder()).await;
-        sleep(secs(300)).await;
-        let call = async { Global("sibling").node_name().await };
-        assert_eq!(net.run_on("b", call).await.unwrap(), "a");
-        let later = net.run_on("b", Global("sibling").wait_for_holder()).await;
-        assert_eq!(later.unwrap(), sibling.unwrap());
-        assert_eq!(down(&net, &["a", "b"]), ["worker"]);
-
-        // The tree tries the other node again after ten minutes.
-        ward.set(&["b"], Health::default());
-        sleep(secs(300)).await;
-        let call = async { Global("worker").node_name().await };
-        assert_eq!(net.run_on("a", call).await.unwrap(), "b");
-    }
-}
-
 #[tokio::test(start_paused = true)]
 async fn the_workers_of_a_moved_tree_find_their_names_free() {
     let net = cluster(2).await;
@@ -362,9 +261,7 @@ async fn the_workers_of_a_moved_tree_find_their_names_free() {
             Fragile::start(Arc::clone(&around)).name(Global(name))
         })
     });
-    let tree = Supervisor::builder()
-        .intensity(100, secs(1))
-        .children(workers);
+    let tree = Supervisor::builder().children(workers);
     let builder = DistributedSupervisor::builder("all")
         .child(ChildSpec::supervisor("tree", move || tree.clone().start()))
         .move_after(3);
@@ -374,30 +271,8 @@ async fn the_workers_of_a_moved_tree_find_their_names_free() {
     }
 
     let (log, _guard) = Log::start();
-    ward.set(&["a"], Health::Fails(secs(2)));
-    let crash = async { Global("second").crash() };
-    net.run_on("b", crash).await.unwrap();
-    sleep(secs(20)).await;
+    net.stop("a").await;
     let call = async { Global("second").node_name().await };
-    assert_eq!(net.run_on("a", call).await.unwrap(), "b");
+    assert_eq!(net.run_on("b", call).await.unwrap(), "b");
     assert_eq!(log.lines("child stands by"), [""; 0]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn contract_c96_a_tree_whose_worker_is_only_slow_stays() {
-    let (net, ward) = crash_worker(Health::Slow(secs(100)), None, secs(0)).await;
-    sleep(secs(101)).await;
-    let call = async { Global("worker").node_name().await };
-    assert_eq!(net.run_on("b", call).await.unwrap(), "a");
-    assert_eq!(ward.take_starts(), ["a"]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_tree_without_another_host_keeps_running_while_its_worker_fails() {
-    let (net, _ward) = crash_worker(Health::Fails(secs(2)), None, secs(0)).await;
-    net.kill("b");
-    let tree = || net.run_on("a", Global("all/tree").wait_for_holder());
-    let before = tree().await.unwrap();
-    sleep(secs(30)).await;
-    assert_eq!(tree().await.unwrap(), before);
 }

@@ -19,7 +19,7 @@
 mod supervisors;
 mod full_mailbox;
 mod failing;
-mod tours;
+mod failing_trees;
 mod singleton;
 mod outdated_state;
 mod nested;

@@ -2,11 +2,10 @@
 
 use std::fs;
 
-use noex::supervisor::Strategy;
-use test_servers::lists::{millis, secs};
+use test_servers::lists::secs;
 
 use super::harm::Harm;
-use super::program::{AVOIDED_FOR, HOSTS, Kind, Program, RESTART_DELAY, Setting};
+use super::program::{AVOIDED_FOR, HOSTS, Program, RESTART_DELAY, Setting};
 use super::run::{Fate, Fault};
 
 /// A harm that `program` would have been spared without `option`.
@@ -25,16 +24,6 @@ impl Case<'_> {
     pub(super) fn is_stated(&self) -> bool {
         PRICES.iter().any(|price| (price.covers)(self))
     }
-
-    /// Returns `true` if the option makes a tree try all nodes.
-    fn is_tour(&self) -> bool {
-        // Without a restart delay, the tree gives up before it tries any node in this way.
-        matches!(self.option, Setting::MoveAfter | Setting::RestartDelay)
-            && self.program.has(Setting::MoveAfter)
-            && self.program.kind == Kind::Tree
-            && !self.program.has(Setting::IgnoreNestedWorkers)
-            && matches!(self.fault, Fault::DatabaseDown(seconds) if seconds >= 5)
-    }
 }
 
 struct Price {
@@ -44,33 +33,6 @@ struct Price {
 }
 
 const PRICES: &[Price] = &[
-    Price {
-        page: "distributed-supervision.md",
-        sentence: "Each move restarts the healthy workers, so they lose any state that is not durable.",
-        covers: |case| {
-            case.is_tour()
-                && match case.harm {
-                    Harm::LostStates(more) => more <= HOSTS.len(),
-                    Harm::Alert(name) => name == "NoexStateLost",
-                    _ => false,
-                }
-        },
-    },
-    Price {
-        page: "distributed-supervision.md",
-        sentence: "They are away while the tree stops and starts, which includes any failing `init` \
-                   that comes before theirs.",
-        covers: |case| {
-            // The attempt that the move waits for, and one start of each writer.
-            let mut one_move = 3 * case.program.connect_timeout() + millis(100);
-            if case.program.strategy() == Strategy::OneForAll {
-                // The backoff of the three failures.
-                one_move += millis(700);
-            }
-            case.is_tour()
-                && matches!(case.harm, Harm::Away(longer) if longer <= one_move * HOSTS.len() as u32)
-        },
-    },
     Price {
         page: "distributed-supervision.md",
         sentence: "Each node has its own backoff, so a child that fails on all nodes is started more \

@@ -43,7 +43,6 @@ pub(super) enum Setting {
     MinHosts,
     Rebalance,
     MoveAfter,
-    IgnoreNestedWorkers,
     DetectLateAborts,
     AtMostOnce,
 }
@@ -88,7 +87,6 @@ impl Program {
                 Setting::KeepGlobalNames,
                 Setting::Rebalance,
                 Setting::MoveAfter,
-                Setting::IgnoreNestedWorkers,
             ],
             Kind::Remote => vec![
                 Setting::RestartDelay,
@@ -248,9 +246,6 @@ impl Program {
         }
         if self.has(Setting::MoveAfter) {
             builder = builder.move_after(3);
-        }
-        if self.has(Setting::IgnoreNestedWorkers) {
-            builder = builder.ignore_nested_workers();
         }
         if self.has(Setting::DetectLateAborts) {
             builder = builder.detect_late_aborts();
