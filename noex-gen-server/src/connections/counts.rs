@@ -1,17 +1,20 @@
-//! `Counts`: the numbers of the connections of one node.
+//! `Counts`: what the connections of one node share with the rest of it.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use noex_core::sorted::SortedMap;
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::{LocalNode, Pid};
 use parking_lot::Mutex;
 
-/// The numbers of the connections of one node.
+/// The numbers of the connections of one node, and what makes an empty list doubtful.
 #[derive(Debug, Default)]
 pub struct Counts {
     by_server: Mutex<SortedMap<Pid, usize>>,
     reconnects: AtomicU64,
+    /// The entities that continue the work of a process that may have had clients.
+    successors: Mutex<SortedSet<Pid>>,
+    is_shutting_down: AtomicBool,
 }
 
 impl Counts {
@@ -43,6 +46,27 @@ impl Counts {
     #[must_use]
     pub fn is_in_use(&self, server: Pid) -> bool {
         self.by_server.lock().contains_key(&server)
+    }
+
+    /// Records that the shutdown of the node has begun. A connection that is dropped from now on
+    /// does not mean that its user has left.
+    pub fn note_shutdown(&self) {
+        self.is_shutting_down.store(true, Ordering::Relaxed);
+    }
+
+    /// Records that the previous process of an entity may have had clients. Call this before the
+    /// entity starts, and [`take_successor`](Self::take_successor) when it ends.
+    pub fn add_successor(&self, entity: Pid) {
+        self.successors.lock().insert(entity);
+    }
+
+    /// Forgets that an entity was [added](Self::add_successor). Returns `true` if it was.
+    pub fn take_successor(&self, entity: Pid) -> bool {
+        self.successors.lock().remove(&entity)
+    }
+
+    pub(super) fn is_shutting_down(&self) -> bool {
+        self.is_shutting_down.load(Ordering::Relaxed)
     }
 
     pub(super) fn set(&self, server: Pid, count: usize) {

@@ -7,6 +7,7 @@ mod servers;
 mod entities;
 mod ends;
 mod presence;
+mod shutdowns;
 mod bad_programs;
 mod herds;
 mod old_clients;

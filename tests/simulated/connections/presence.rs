@@ -88,17 +88,19 @@ async fn last_list(net: &TestCluster, name: &str, room: u32) -> Vec<u32> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn contract_c90_presence_sees_everyone_leave_when_the_only_node_stops() {
+async fn contract_c90_presence_sees_only_real_leaves_when_the_only_node_stops() {
     let net = node().await;
     Room::host(()).await.unwrap();
-    let _clients = [join(1, 1).await, join(1, 2).await];
+    let _staying = join(1, 1).await;
+    let leaving = join(1, 2).await;
     sleep(SECOND).await;
     assert_eq!(last_list(&net, "a", 1).await, [1, 2]);
 
+    drop(leaving);
     net.stop("a").await;
     net.start("a").await;
     host(&net, "a").await;
-    assert!(last_list(&net, "a", 1).await.is_empty());
+    assert_eq!(last_list(&net, "a", 1).await, [1]);
 }
 
 #[tokio::test(start_paused = true)]

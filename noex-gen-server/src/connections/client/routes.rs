@@ -19,7 +19,8 @@ use noex_core::{ExitReason, LocalNode, MonitorRef, Pid};
 use super::backlog::{Backlog, Phase};
 use super::batch::{Batch, Usage};
 use super::sources::{OpenClient, Removed, Sources};
-use crate::connections::client_monitor::end_monitor;
+use crate::connections::Counts;
+use crate::connections::client_monitor::{cut_monitor, end_monitor};
 use crate::connections::message::{OVERHEAD, Occasion, Push};
 
 /// Values for all clients of a server are passed on together until they have this many bytes.
@@ -228,7 +229,12 @@ impl Routes {
         };
         if let Some(node) = &self.node {
             if node.is_monitored_by(self.receiver, server, client.monitor) {
-                end_monitor(node, server, self.receiver, client.monitor);
+                let has_reader = self.clients.contains_key(&number);
+                if (has_reader && phase == Phase::Cut) || Counts::of(node).is_shutting_down() {
+                    cut_monitor(node, server, self.receiver, client.monitor);
+                } else {
+                    end_monitor(node, server, self.receiver, client.monitor);
+                }
             }
             if let Some(monitor) = unused_monitor {
                 node.demonitor(self.receiver, monitor);

@@ -34,7 +34,7 @@ pub(crate) trait AnyClients: Any + Send + Sync {
     fn handle_stop(&self, reason: &ExitReason) -> bool;
 
     /// Records that only `#[terminate]` follows.
-    fn handle_loop_ended(&self);
+    fn handle_loop_ended(&self) {}
 
     /// Records that the running handler has deleted the state.
     fn set_deleted(&self);
@@ -60,8 +60,6 @@ pub(super) struct Clients<L> {
     server: Pid,
     is_durable_entity: bool,
     list: List<L>,
-    /// Set during the last run of `#[presence]`, if that must see no label.
-    are_labels_hidden: bool,
     /// Shared with the snapshots that wait for a commit.
     presence: Arc<Mutex<Presence>>,
     /// With the time for which it is set.
@@ -75,13 +73,18 @@ pub(super) struct Clients<L> {
 
 impl<L: Ord + Clone + Wire> Clients<L> {
     pub(super) fn new(node: &LocalNode, server: Pid, is_durable: bool, has_presence: bool) -> Self {
+        let is_entity = node.key_of(server).is_some();
+        let mut presence = Presence::new(has_presence);
+        // Nothing records whether a durable server with a name had clients before this start.
+        if Counts::of(node).take_successor(server) || (is_durable && !is_entity) {
+            presence.handle_cut(Instant::now().into_std());
+        }
         Self {
             node: node.clone(),
             server,
-            is_durable_entity: is_durable && node.key_of(server).is_some(),
+            is_durable_entity: is_durable && is_entity,
             list: List::default(),
-            are_labels_hidden: false,
-            presence: Arc::new(Mutex::new(Presence::new(has_presence))),
+            presence: Arc::new(Mutex::new(presence)),
             timer: None,
             next_size_check: None,
             is_deleted: false,
@@ -130,11 +133,12 @@ impl<L: Ord + Clone + Wire> Clients<L> {
         if is_change_for_presence {
             presence.handle_change(now.into_std());
         }
-        // A timer that is set expires no later than a new one would.
-        if self.timer.is_none()
-            && let Some(expiry) = presence.poll_timeout(now.into_std())
+        if let Some(expiry) = presence.poll_timeout(now.into_std()).map(Instant::from_std)
+            && self.timer.is_none_or(|(_, set_for)| expiry < set_for)
         {
-            let expiry = Instant::from_std(expiry);
+            if let Some((later, _)) = self.timer {
+                self.node.cancel_timer(self.server, later);
+            }
             let timer = self.node.start_timer(self.server, expiry - now);
             self.timer = Some((timer, expiry));
         }
@@ -163,22 +167,23 @@ impl<L: Ord + Clone + Wire> Clients<L> {
         &self.list
     }
 
-    pub(super) fn labels(&self) -> Vec<L> {
-        if self.are_labels_hidden {
-            return Vec::new();
+    /// Returns `false` if clients may be missing from the list that have not left.
+    pub(super) fn has_all(&self) -> bool {
+        let presence = self.presence.lock();
+        let is_doubtful = self.list.len() == 0 && (presence.has_doubt() || self.is_shutting_down());
+        presence.is_complete() && !is_doubtful
+    }
+
+    fn is_shutting_down(&self) -> bool {
+        Counts::of(&self.node).is_shutting_down()
+    }
+
+    /// A program drops its connections just before its node stops. A run of the handler on such a
+    /// node is therefore not the last word, and the entity must continue on its next host.
+    fn prepare_run(&self) {
+        if self.is_shutting_down() {
+            self.presence.lock().handle_cut(Instant::now().into_std());
         }
-        self.list.labels()
-    }
-
-    pub(super) fn has_label<Q: Ord + ?Sized>(&self, label: &Q) -> bool
-    where
-        L: Borrow<Q>,
-    {
-        !self.are_labels_hidden && self.list.find(label).is_some()
-    }
-
-    pub(super) fn is_complete(&self) -> bool {
-        self.presence.lock().is_complete()
     }
 
     fn is_in_use(&self) -> bool {
@@ -188,17 +193,10 @@ impl<L: Ord + Clone + Wire> Clients<L> {
     /// Returns `true` if a stop for this `reason` could leave clients in the state that have gone.
     fn needs_last_run(&self, reason: &ExitReason) -> bool {
         // Any other server with a state starts again by itself, and its handler runs then.
-        if !self.is_durable_entity || !self.presence.lock().has_handler() {
-            return false;
-        }
-        match reason {
-            ExitReason::Moved => false,
-            ExitReason::Shutdown => self.is_in_use(),
-            _ => {
-                let presence = self.presence.lock();
-                reason.is_orderly() && presence.is_complete() && presence.is_run_pending()
-            }
-        }
+        self.is_durable_entity
+            && reason.is_orderly()
+            && *reason != ExitReason::Moved
+            && self.presence.lock().needs_last_run()
     }
 }
 
@@ -215,9 +213,21 @@ fn note_return(presence: &Arc<Mutex<Presence>>) {
 impl<L: Ord + Clone + Wire> AnyClients for Mutex<Clients<L>> {
     fn handle_down(&self, down: &Down) -> bool {
         let mut clients = self.lock();
+        // A stopping node ends its receivers before its entities, and that is no leave.
+        let is_cut_by_own_node = down.reason != ExitReason::Normal
+            && down.pid.creation() == clients.node.creation()
+            && clients.node.is_stopping_processes();
+        if is_cut_by_own_node && clients.list.contains(down.monitor) {
+            return true;
+        }
+
         let Some(removal) = clients.list.remove(down) else {
             return false;
         };
+        if down.reason != ExitReason::Normal {
+            let now = Instant::now().into_std();
+            clients.presence.lock().handle_cut(now);
+        }
         clients.update(removal == Removal::Label);
         true
     }
@@ -226,10 +236,14 @@ impl<L: Ord + Clone + Wire> AnyClients for Mutex<Clients<L>> {
         let mut clients = self.lock();
         let (_, expiry) = clients.timer.take_if(|(own, _)| *own == timer)?;
         let now = Instant::now().into_std();
+        let is_empty = clients.list.len() == 0;
         let is_due = clients
             .presence
             .lock()
-            .handle_timeout(expiry.into_std(), now);
+            .handle_timeout(expiry.into_std(), now, is_empty);
+        if is_due {
+            clients.prepare_run();
+        }
         clients.update(false);
         Some(if is_due {
             OnTimer::RunPresence
@@ -246,13 +260,8 @@ impl<L: Ord + Clone + Wire> AnyClients for Mutex<Clients<L>> {
         }
 
         clients.presence.lock().handle_last_run();
-        // No host takes the entity. If all nodes stop, nothing would tell it later who has left.
-        clients.are_labels_hidden = *reason == ExitReason::Shutdown;
+        clients.prepare_run();
         true
-    }
-
-    fn handle_loop_ended(&self) {
-        self.lock().are_labels_hidden = false;
     }
 
     fn set_deleted(&self) {
@@ -275,7 +284,7 @@ impl<L: Ord + Clone + Wire> AnyClients for Mutex<Clients<L>> {
     }
 
     fn is_complete(&self) -> bool {
-        self.lock().is_complete()
+        self.lock().presence.lock().is_complete()
     }
 }
 

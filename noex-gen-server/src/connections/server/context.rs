@@ -167,7 +167,7 @@ impl<S: GenServer + HasConnections> Context<S> {
     /// See [`push`](Self::push).
     #[must_use]
     pub fn connections(&self) -> Vec<S::Label> {
-        clients(self).labels()
+        clients(self).list().labels()
     }
 
     /// Returns `false` while clients may still be reconnecting after the server has restarted or
@@ -179,11 +179,15 @@ impl<S: GenServer + HasConnections> Context<S> {
     /// for clients that aren't reading from their connection, can't reach the server, or are
     /// backing off after several short-lived connections.
     ///
+    /// An *empty* list needs more evidence. It does not count as complete while this node shuts
+    /// down, nor for 25 s after clients were cut off by a move, a restart, or the shutdown or loss of
+    /// their node. The `#[presence]` handler runs again if the list is still empty after that time.
+    ///
     /// # Examples
     /// See [`push`](Self::push).
     #[must_use]
     pub fn has_all_connections(&self) -> bool {
-        clients(self).is_complete()
+        clients(self).has_all()
     }
 
     /// Returns `true` if a connection has this label.
@@ -196,7 +200,7 @@ impl<S: GenServer + HasConnections> Context<S> {
         S::Label: Borrow<L>,
         L: Ord + ?Sized,
     {
-        clients(self).has_label(label)
+        clients(self).list().find(label).is_some()
     }
 
     /// Closes the connections with this label. The clients receive the values that were already

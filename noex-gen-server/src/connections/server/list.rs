@@ -122,6 +122,10 @@ impl<L: Ord + Clone> List<L> {
         self.listed.len()
     }
 
+    pub(super) fn contains(&self, monitor: MonitorRef) -> bool {
+        self.listed.contains_key(&monitor)
+    }
+
     pub(super) fn outlets(&self) -> Vec<Arc<Outlet>> {
         let outlets = self.outlets.values();
         outlets.map(|(outlet, _)| Arc::clone(outlet)).collect()

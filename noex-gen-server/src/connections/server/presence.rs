@@ -8,6 +8,11 @@ use std::time::{Duration, Instant};
 const DELAY: Duration = Duration::from_millis(250);
 const DELAY_MAX: Duration = Duration::from_secs(1);
 
+/// How long an empty list is not believed after clients were cut off. This outlasts the shutdown of
+/// a node. It is shorter than the time after which a run of an entity counts as healthy, so that a
+/// handler that always panics at its end is given up.
+const DOUBT_TIME: Duration = Duration::from_secs(25);
+
 pub(super) struct Presence {
     has_handler: bool,
     stage: Stage,
@@ -16,6 +21,8 @@ pub(super) struct Presence {
     /// The snapshots of returning clients that wait for a commit. The next clients of their nodes
     /// only ask after them.
     unsent: usize,
+    /// Until then, clients that were cut off may come back.
+    doubt_until: Option<Instant>,
 }
 
 /// ```text
@@ -43,6 +50,7 @@ impl Presence {
             stage: Stage::Starting,
             unseen: None,
             unsent: 0,
+            doubt_until: None,
         }
     }
 
@@ -53,6 +61,11 @@ impl Presence {
         }
         let first = self.unseen.map_or(now, |changes| changes.first);
         self.unseen = Some(Changes { first, last: now });
+    }
+
+    /// Records that clients may be missing although they have not chosen to leave.
+    pub(super) fn handle_cut(&mut self, now: Instant) {
+        self.doubt_until = Some(now + DOUBT_TIME);
     }
 
     /// Records that a client has come back. [`handle_sent`](Self::handle_sent) must follow.
@@ -72,7 +85,15 @@ impl Presence {
     ///
     /// A timer waits in the mailbox, so the server has only seen the requests up to its expiry.
     /// While the list fills, that time counts instead of `now`.
-    pub(super) fn handle_timeout(&mut self, expiry: Instant, now: Instant) -> bool {
+    pub(super) fn handle_timeout(&mut self, expiry: Instant, now: Instant, is_empty: bool) -> bool {
+        if self.stage == Stage::Starting && self.has_doubt() {
+            // No client could come back during the start.
+            self.handle_cut(now);
+        }
+        if self.doubt_until.take_if(|until| *until <= expiry).is_some() && is_empty {
+            self.handle_change(now);
+        }
+
         let seen_until = match self.stage {
             Stage::Starting => {
                 self.stage = Stage::Filling(now);
@@ -104,31 +125,37 @@ impl Presence {
 
     /// Records that the handler runs for the last time, ahead of its time.
     pub(super) const fn handle_last_run(&mut self) {
-        self.stage = Stage::Complete;
         self.unseen = None;
     }
 
     /// Returns when the timer must expire.
     pub(super) fn poll_timeout(&self, now: Instant) -> Option<Instant> {
-        match (self.stage, self.next_run()) {
+        let next = match (self.stage, self.next_run()) {
             (Stage::Starting, _) => Some(now),
             (Stage::Filling(since), Some(run)) => Some(run.min(since + DELAY)),
             (Stage::Filling(since), None) => Some(since + DELAY),
             (Stage::Complete, run) => run,
-        }
+        };
+        next.into_iter().chain(self.doubt_until).min()
     }
 
-    pub(super) const fn has_handler(&self) -> bool {
-        self.has_handler
+    /// Returns `true` while an empty list does not mean that all clients have left.
+    pub(super) const fn has_doubt(&self) -> bool {
+        self.doubt_until.is_some()
+    }
+
+    /// Returns `true` if the list is complete, and the handler has not seen its last change.
+    pub(super) fn needs_last_run(&self) -> bool {
+        self.is_complete() && self.unseen.is_some()
     }
 
     pub(super) fn is_complete(&self) -> bool {
         self.stage == Stage::Complete
     }
 
-    /// Returns `true` if the handler has yet to see the list as it is.
+    /// Returns `true` if the handler has yet to see the list as it is, or that an empty one is final.
     pub(super) fn is_run_pending(&self) -> bool {
-        self.has_handler && (self.unseen.is_some() || !self.is_complete())
+        self.has_handler && (self.unseen.is_some() || !self.is_complete() || self.has_doubt())
     }
 
     fn next_run(&self) -> Option<Instant> {
@@ -148,7 +175,7 @@ mod tests {
     fn filling() -> (Presence, Instant) {
         let now = tokio::time::Instant::now().into_std();
         let mut presence = Presence::new(true);
-        assert!(!presence.handle_timeout(now, now));
+        assert!(!presence.handle_timeout(now, now, false));
         (presence, now)
     }
 
@@ -159,10 +186,10 @@ mod tests {
         presence.handle_sent(began + DELAY / 2);
 
         let late = began + 2 * DELAY_MAX;
-        assert!(!presence.handle_timeout(began + DELAY, late));
+        assert!(!presence.handle_timeout(began + DELAY, late, false));
         assert!(!presence.is_complete());
         let expiry = presence.poll_timeout(late).unwrap();
-        assert!(presence.handle_timeout(expiry, late));
+        assert!(presence.handle_timeout(expiry, late, false));
         assert!(presence.is_complete());
     }
 
@@ -178,7 +205,7 @@ mod tests {
             if now == began + 3 * DELAY_MAX {
                 presence.handle_sent(now);
             }
-            if presence.handle_timeout(expiry, now) {
+            if presence.handle_timeout(expiry, now, false) {
                 runs.push(((now - began).as_millis(), presence.is_complete()));
             }
         }
