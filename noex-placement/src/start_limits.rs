@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// After this many failed starts in a row, which take about a minute, the casts are dropped.
+/// After this many failed starts in a row, which take about a minute, casts can be dropped.
 pub(crate) const FAILED_STARTS_MAX: u32 = 10;
 
 /// The delay after a failed start. It doubles with each further one.

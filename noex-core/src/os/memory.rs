@@ -79,6 +79,8 @@ fn total_from(read: impl Fn(&Path) -> io::Result<String>) -> Option<Total> {
     let mut limits = Vec::from_iter(machine);
     for (controller, file, name) in [
         ("", "memory.max", ""),
+        // Above this size, the kernel slows the process almost to a halt.
+        ("", "memory.high", ""),
         ("memory", "memory.limit_in_bytes", ""),
         ("memory", "memory.stat", "hierarchical_memory_limit "),
     ] {
@@ -154,6 +156,8 @@ mod tests {
     fn the_total_is_the_lowest_limit_of_the_machine_and_the_cgroups() {
         for path in [
             "/sys/fs/cgroup/memory.max",
+            "/sys/fs/cgroup/memory.high",
+            "/sys/fs/cgroup/pod/b/memory.high",
             "/sys/fs/cgroup/pod/memory.max",
             "/sys/fs/cgroup/pod/b/memory.max",
             "/sys/fs/cgroup/memory/memory.limit_in_bytes",

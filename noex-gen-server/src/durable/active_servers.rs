@@ -29,6 +29,11 @@ impl OwnWork {
     pub const ALL: [Self; 3] = [Self::None, Self::Pending, Self::Ticking];
 }
 
+/// Asks a durable entity to stop now, if its idle timeout would stop it without a further message.
+#[derive(Debug)]
+#[expect(clippy::exhaustive_structs, reason = "noex-placement posts it")]
+pub struct IdleEarly;
+
 /// The running durable servers of a node that have ever started a plain timer or a task.
 #[derive(Debug, Default)]
 pub struct ActiveServers(Mutex<SortedMap<Pid, Weak<PendingWork>>>);

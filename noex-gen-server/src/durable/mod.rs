@@ -34,7 +34,7 @@ mod log;
 mod view;
 mod store_error;
 
-pub use active_servers::{ActiveServers, OwnWork};
+pub use active_servers::{ActiveServers, IdleEarly, OwnWork};
 pub use cast_digest::CastDigest;
 pub use context::Alarm;
 pub use delivery::{Delivery, Due, Durable, Recipient, encode_message};

@@ -70,7 +70,12 @@ impl Held {
 
     /// Counts the message in `sum` from now on, and nowhere else.
     pub(crate) fn charge(&mut self, sum: &Arc<AtomicUsize>) {
-        let size = self.mail.size() + self.to.key.0.len() + OVERHEAD + self.baggage_size;
+        self.charge_with(sum, 0);
+    }
+
+    /// Like [`charge`](Self::charge), with `extra` bytes.
+    pub(crate) fn charge_with(&mut self, sum: &Arc<AtomicUsize>, extra: usize) {
+        let size = self.mail.size() + self.to.key.0.len() + OVERHEAD + self.baggage_size + extra;
         sum.fetch_add(size, Ordering::Relaxed);
         self.charge = Some(Charge {
             sum: Arc::clone(sum),

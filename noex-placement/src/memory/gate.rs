@@ -39,6 +39,10 @@ pub(crate) trait EntityType: Sync {
     /// Asks an idle entity with at most this work to stop. Returns `false` if there is none.
     fn stop_idle(&'static self, node: &LocalNode, scope: OwnWork) -> bool;
 
+    /// Asks an entity without any work to bring its idle stop forward. Returns `false` if there is
+    /// none.
+    fn stop_early(&'static self, node: &LocalNode) -> bool;
+
     /// Returns `true` if no entity with this work is expected to become idle.
     fn is_exhausted(&'static self, node: &LocalNode, scope: OwnWork) -> bool;
 }
@@ -47,6 +51,10 @@ pub(crate) trait EntityType: Sync {
 #[derive(Default)]
 pub(crate) struct Gate {
     pub(super) is_limited: AtomicBool,
+    /// Whether the default limit applies, which admits all entities.
+    pub(super) stops_early: AtomicBool,
+    /// Whether an entity has started under the default limit, since the task last looked.
+    pub(super) has_started: AtomicBool,
     pub(super) places: AtomicUsize,
     /// No other lock is taken under this one.
     pub(super) state: Mutex<State>,
@@ -66,6 +74,9 @@ pub(super) struct State {
     pub(super) new_inits: Vec<Pid>,
     /// The entities that were asked to stop, with the time of that.
     pub(super) stopping: SortedMap<Pid, Instant>,
+    /// The entities that were asked for an early idle stop, with the time of that. Those that stay
+    /// here have declined.
+    pub(super) asked_early: SortedMap<Pid, Instant>,
     /// The processes that have left their tables, but may still wait for their last commits.
     pub(super) ending: Vec<Pid>,
     /// How many calls have found no room, since the task last looked.
@@ -214,6 +225,8 @@ impl Gate {
                 pid,
                 since: now(),
             });
+        } else if self.stops_early() && !self.has_started.swap(true, Ordering::Relaxed) {
+            self.changed.notify_one();
         }
     }
 
@@ -226,16 +239,30 @@ impl Gate {
 
     /// Records that an entity is about to be asked to stop.
     pub(crate) fn note_stop(&self, pid: Pid) {
-        if self.is_limited() {
+        if self.is_limited() || self.stops_early() {
             self.state.lock().stopping.insert(pid, now());
         }
     }
 
+    /// Records that an entity is about to be asked for an early idle stop. Returns `false` if it
+    /// has declined one lately.
+    pub(crate) fn try_ask_early(&self, pid: Pid) -> bool {
+        let mut state = self.state.lock();
+        if state.asked_early.contains_key(&pid) {
+            return false;
+        }
+        let now = now();
+        state.asked_early.insert(pid, now);
+        state.stopping.insert(pid, now);
+        true
+    }
+
     /// Records that an entity leaves its table.
     pub(crate) fn note_end(&self, pid: Pid) {
-        if self.is_limited() {
+        if self.is_limited() || self.stops_early() {
             let mut state = self.state.lock();
             state.stopping.remove(&pid);
+            state.asked_early.remove(&pid);
             state.ending.push(pid);
         }
     }
@@ -249,6 +276,10 @@ impl Gate {
 
     pub(crate) fn is_limited(&self) -> bool {
         self.is_limited.load(Ordering::Relaxed)
+    }
+
+    fn stops_early(&self) -> bool {
+        self.stops_early.load(Ordering::Relaxed)
     }
 }
 

@@ -10,10 +10,13 @@ use noex_core::units::parse_size;
 /// No node runs with less. A smaller number is probably a percentage, or lacks its unit.
 const BYTES_MIN: usize = 16 << 20;
 
+/// The part of a container's memory at which [`MemoryLimit::AUTO`] aims.
+const AUTO_PERCENT: usize = 80;
+
 /// A soft limit on the memory used by a node's OS process.
 ///
 /// When memory usage is close to this limit, the node must stop an idle durable entity before it
-/// starts another one. See `Node::set_memory_limit`.
+/// starts another one. The default, [`AUTO`](Self::AUTO), never makes an entity wait. See `Node::set_memory_limit`.
 ///
 /// # Examples
 /// ```
@@ -32,6 +35,7 @@ impl Eq for MemoryLimit {}
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 enum Amount {
     #[default]
+    Auto,
     Off,
     Percent(f64),
     Bytes(usize),
@@ -45,14 +49,19 @@ pub enum MemoryLimitError {
     OutOfRange,
     /// The size is below 16 MiB, for example because its unit is missing.
     TooSmall,
-    /// The string is not a percentage, a size or `off`.
+    /// The string is not a percentage, a size, `auto` or `off`.
     Malformed,
 }
 
 noex_core::exit_reason_from!(MemoryLimitError);
 
 impl MemoryLimit {
-    /// No limit. This is the default.
+    /// The default. In a container with a memory limit, the node stops idle durable entities before
+    /// their idle timeout to stay below 80 % of it. The node only stops entities that this timeout
+    /// would stop anyway, delays no start, and refuses no call.
+    pub const AUTO: Self = Self(Amount::Auto);
+
+    /// No limit.
     pub const OFF: Self = Self(Amount::Off);
 
     /// Returns a limit expressed as a percentage of the container's memory. Outside a container,
@@ -77,15 +86,26 @@ impl MemoryLimit {
         Self::try_bytes(bytes).expect("a memory limit is at least 16 MiB")
     }
 
-    /// Returns the limit in bytes, if the container or the machine has this `total`.
+    /// Returns the limit in bytes, if the container or the machine has this `total`. Returns
+    /// `None` unless entities have to wait for room under it.
     pub(super) fn in_bytes(self, total: usize) -> Option<usize> {
         match self.0 {
-            Amount::Off => None,
+            Amount::Auto | Amount::Off => None,
             Amount::Percent(percent) => {
                 Some(((total as f64 * percent / 100.0) as usize).max(BYTES_MIN))
             }
             Amount::Bytes(bytes) => Some(bytes),
         }
+    }
+
+    /// Returns the size below which the default tries to stay, in a container with this `total`.
+    pub(super) fn auto_bytes(total: usize) -> usize {
+        (total / 100 * AUTO_PERCENT).max(BYTES_MIN)
+    }
+
+    /// Returns `true` if entities have to wait for room under this limit.
+    pub(super) const fn is_strict(self) -> bool {
+        matches!(self.0, Amount::Percent(_) | Amount::Bytes(_))
     }
 
     pub(super) const fn is_percentage(self) -> bool {
@@ -117,6 +137,9 @@ impl FromStr for MemoryLimit {
         if text.eq_ignore_ascii_case("off") {
             return Ok(Self::OFF);
         }
+        if text.eq_ignore_ascii_case("auto") {
+            return Ok(Self::AUTO);
+        }
         let Some(number) = text.strip_suffix('%') else {
             return Self::try_bytes(parse_size(text).ok_or(MemoryLimitError::Malformed)?);
         };
@@ -130,6 +153,7 @@ impl FromStr for MemoryLimit {
 impl fmt::Display for MemoryLimit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
+            Amount::Auto => f.pad("auto"),
             Amount::Off => f.pad("off"),
             Amount::Percent(percent) => f.pad(&format!("{percent}%")),
             Amount::Bytes(bytes) if bytes.is_multiple_of(1 << 20) => {
@@ -180,6 +204,7 @@ mod tests {
             ("1.5 Gi", Some(1_536)),
             ("536870912", Some(512)),
             ("OFF", None),
+            ("auto", None),
         ] {
             let limit: MemoryLimit = text.parse().unwrap();
             let bytes = limit.in_bytes(1_000 << 20);

@@ -29,5 +29,6 @@ pub(crate) use gate::{EntityType, Gate, LineEntry};
 pub use gauge::MemoryGauge;
 pub use limit::{MemoryLimit, MemoryLimitError};
 pub(crate) use line::{Need, WaitingCall};
+pub(crate) use watch::watch_by_default;
 pub use watch::{enforced_memory_limit, memory_limit_of};
 pub use watch::{set_memory_gauge, set_memory_limit, stop_watching_memory};

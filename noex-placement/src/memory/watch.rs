@@ -32,6 +32,9 @@ const PAUSE_MAX: Duration = Duration::from_millis(10);
 const LIMITED_PAUSE: Duration = Duration::from_millis(100);
 const UNLIMITED_PAUSE: Duration = Duration::from_secs(1);
 
+/// How long an entity that has declined an early idle stop is not asked again.
+const DECLINED_TIME: Duration = Duration::from_secs(10);
+
 /// A start that has no claim after this time is *blocked*.
 const CLAIM_TIME: Duration = Duration::from_millis(250);
 
@@ -74,7 +77,7 @@ pub fn set_memory_limit(node: &LocalNode, limit: MemoryLimit) {
         setting.gauge = SystemGauge::new().map(|gauge| Arc::new(gauge) as _);
     }
     let Some(gauge) = setting.gauge.clone() else {
-        if limit != MemoryLimit::OFF {
+        if limit.is_strict() {
             noex_core::info!(%limit, "memory limit ignored: nothing measures it here");
         }
         return;
@@ -82,8 +85,7 @@ pub fn set_memory_limit(node: &LocalNode, limit: MemoryLimit) {
 
     // Entities wait from now on, until the task has measured.
     let gate = Gate::of(node);
-    gate.is_limited
-        .store(limit != MemoryLimit::OFF, Ordering::Relaxed);
+    gate.is_limited.store(limit.is_strict(), Ordering::Relaxed);
     gate.changed.notify_one();
     let total = gauge.total();
     if setting.task.is_none() {
@@ -101,12 +103,25 @@ pub fn set_memory_limit(node: &LocalNode, limit: MemoryLimit) {
     }
 }
 
+/// Gives a node with durable entities the default limit, unless it has been given one.
+pub(crate) fn watch_by_default(node: &LocalNode) {
+    let settings = node.extension_or_default::<Settings>();
+    let setting = settings.0.lock();
+    // The memory of a test's process must not influence its simulated nodes.
+    let is_unmeasured = node.is_simulated() && setting.gauge.is_none();
+    let is_unset = setting.task.is_none() && setting.limit == MemoryLimit::AUTO;
+    drop(setting);
+    if is_unset && !is_unmeasured && !node.is_draining() {
+        set_memory_limit(node, MemoryLimit::AUTO);
+    }
+}
+
 /// Returns the memory limit of `node`.
 #[must_use]
 pub fn memory_limit_of(node: &LocalNode) -> MemoryLimit {
     match node.extension::<Settings>() {
         Some(settings) => settings.0.lock().limit,
-        None => MemoryLimit::OFF,
+        None => MemoryLimit::AUTO,
     }
 }
 
@@ -115,7 +130,16 @@ pub fn memory_limit_of(node: &LocalNode) -> MemoryLimit {
 pub fn enforced_memory_limit(node: &LocalNode) -> Option<usize> {
     let gauge = node.extension::<Settings>()?.0.lock().gauge.clone()?;
     let total = gauge.total();
-    Some(memory_limit_of(node).in_bytes(total)?.min(total))
+    let strict = memory_limit_of(node).in_bytes(total);
+    Some(strict.or_else(|| default_limit(node, &*gauge))?.min(total))
+}
+
+/// Returns the default limit in bytes, if it applies to `node`.
+fn default_limit(node: &LocalNode, gauge: &dyn MemoryGauge) -> Option<usize> {
+    if memory_limit_of(node) != MemoryLimit::AUTO || gauge.is_whole_machine() {
+        return None;
+    }
+    Some(MemoryLimit::auto_bytes(gauge.total()))
 }
 
 /// Lets `node` use `gauge`. A test calls this before it sets a limit.
@@ -129,11 +153,13 @@ pub fn stop_watching_memory(node: &LocalNode) {
         && let Some(task) = &settings.0.lock().task
     {
         task.abort();
-        Gate::of(node).is_limited.store(false, Ordering::Relaxed);
+        let gate = Gate::of(node);
+        gate.is_limited.store(false, Ordering::Relaxed);
+        gate.stops_early.store(false, Ordering::Relaxed);
     }
 }
 
-/// Runs until its task is aborted, or the node fails. Keys only wait for this task while there is a
+/// Runs until its task is aborted, or the node fails. Keys only wait for this task under a strict
 /// limit, so it is only vital then.
 async fn watch(node: LocalNode, gate: Arc<Gate>, gauge: Arc<dyn MemoryGauge>) {
     let vitals = node.vitals();
@@ -192,12 +218,26 @@ impl Watch {
         }
     }
 
-    /// Returns when a limit is set.
+    /// Returns when a strict limit is set.
     async fn run_without_limit(mut self) {
-        while memory_limit_of(&self.node) == MemoryLimit::OFF {
+        while !memory_limit_of(&self.node).is_strict() {
             self.only_warn();
-            self.wait(UNLIMITED_PAUSE).await;
+            let limit = default_limit(&self.node, &*self.gauge);
+            self.gate
+                .stops_early
+                .store(limit.is_some(), Ordering::Relaxed);
+            let pause = match limit {
+                Some(limit) => self.stop_early(limit),
+                None => UNLIMITED_PAUSE,
+            };
+            if pause > PAUSE_MAX {
+                self.wait(pause).await;
+            } else {
+                // Each further start would end a `wait`.
+                sleep(pause).await;
+            }
         }
+        self.gate.stops_early.store(false, Ordering::Relaxed);
     }
 
     /// Returns when the limit is removed.
@@ -224,7 +264,7 @@ impl Watch {
         }
     }
 
-    /// One round without a limit.
+    /// One round without a strict limit.
     fn only_warn(&mut self) {
         // Keys can still wait from the time of a limit.
         self.start_waiting(usize::MAX, now());
@@ -237,7 +277,59 @@ impl Watch {
         }
     }
 
-    /// One round with a limit. Returns the pause before the next one.
+    /// One round under the default limit, after [`only_warn`](Self::only_warn) has measured. Returns
+    /// the pause before the next one.
+    fn stop_early(&mut self, limit: usize) -> Duration {
+        let now = now();
+        let has_started = self.gate.has_started.swap(false, Ordering::Relaxed);
+        let mut state = self.gate.state.lock();
+        state.asked_early.retain(|_, at| now < *at + DECLINED_TIME);
+        let types = state.types.clone();
+        drop(state);
+
+        let mut capacity = match self.capacity.take() {
+            Some(capacity) if capacity.limit() == limit => capacity,
+            Some(_) | None => Capacity::new(limit, now),
+        };
+        let mut census = self.take_census(now);
+        if capacity.is_growth(self.used) || self.has_lacked_idle {
+            self.count_active(census.running, now);
+        }
+        census.active = self.active;
+        capacity.measured(self.used, self.gauge.total(), &census, self.demand, now);
+
+        let stops = capacity.stops(&census, 0).min(STOPS_MAX);
+        let mut stopped = 0;
+        while stopped < stops
+            && self
+                .order_for_stop(&types)
+                .iter()
+                .any(|entity| entity.stop_early(&self.node))
+        {
+            stopped += 1;
+        }
+        self.has_lacked_idle = stopped < stops;
+        self.demand = if stops == 0 {
+            Demand::Met
+        } else {
+            Demand::Short
+        };
+        let is_near = capacity.is_near();
+        self.capacity = Some(capacity);
+
+        // No start waits for this task, so it has to keep up with them.
+        if stopped > 0 || (has_started && is_near) {
+            PAUSE_MIN
+        } else if has_started {
+            PAUSE_MAX
+        } else if census.running > 0 {
+            LIMITED_PAUSE
+        } else {
+            UNLIMITED_PAUSE
+        }
+    }
+
+    /// One round with a strict limit. Returns the pause before the next one.
     fn enforce(&mut self, limit: usize, total: usize) -> Duration {
         let now = now();
         let mut capacity = match self.capacity.take() {
@@ -417,8 +509,6 @@ impl Watch {
         now: Instant,
     ) -> usize {
         let types = self.gate.state.lock().types.clone();
-        self.debts.resize(types.len(), 0);
-
         let stops = capacity.stops(census, waiting).min(STOPS_MAX);
         let active_max = capacity.active_stops(census, waiting, now);
         let mut stopped = 0;
@@ -444,18 +534,36 @@ impl Watch {
         stopped
     }
 
-    /// Takes the entities from each type in proportion to its number, and active ones last. Returns
-    /// the scope in which it has found one.
+    /// Takes active entities last. Returns the scope in which it has found one.
     fn stop_one(
         &mut self,
         types: &[&'static dyn EntityType],
         may_be_active: bool,
     ) -> Option<OwnWork> {
+        let types = self.order_for_stop(types);
         let node = &self.node;
+        for scope in OwnWork::ALL {
+            if types.iter().any(|entity| entity.stop_idle(node, scope)) {
+                return Some(scope);
+            }
+            if !may_be_active || !types.iter().all(|entity| entity.is_exhausted(node, scope)) {
+                break;
+            }
+        }
+        None
+    }
+
+    /// Returns the types in the order in which they are asked for the next stop. Each gives up
+    /// entities in proportion to its number.
+    fn order_for_stop(
+        &mut self,
+        types: &[&'static dyn EntityType],
+    ) -> Vec<&'static dyn EntityType> {
+        self.debts.resize(types.len(), 0);
         let mut order = Vec::new();
         let mut total = 0;
         for (index, entity) in types.iter().enumerate() {
-            let running = entity.running(node).cast_signed();
+            let running = entity.running(&self.node).cast_signed();
             if running > 0 {
                 self.debts[index] += running;
                 total += running;
@@ -467,17 +575,7 @@ impl Watch {
         if let Some(first) = order.first() {
             self.debts[*first] -= total;
         }
-
-        let types = || order.iter().map(|index| types[*index]);
-        for scope in OwnWork::ALL {
-            if types().any(|entity| entity.stop_idle(node, scope)) {
-                return Some(scope);
-            }
-            if !may_be_active || !types().all(|entity| entity.is_exhausted(node, scope)) {
-                break;
-            }
-        }
-        None
+        order.into_iter().map(|index| types[index]).collect()
     }
 
     fn report_limit(&self, bytes: usize, total: usize) {
@@ -506,8 +604,8 @@ impl Watch {
                 EventKind::MemoryLow,
                 used_mib,
                 total_mib = limit_mib,
-                "memory is nearly full: the node may be killed; set NOEX_MEMORY_LIMIT=80% to stop \
-                 idle durable entities in time, or add memory"
+                "memory is nearly full: the node may be killed; add memory, or set \
+                 NOEX_MEMORY_LIMIT=80% to make durable entities wait for room"
             ),
             Shortage::AboveLimit => report!(
                 warn,

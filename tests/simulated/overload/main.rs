@@ -17,3 +17,5 @@ mod slow_store;
 
 mod memory;
 mod other_memory;
+mod default_memory;
+mod failing_starts;

@@ -20,10 +20,10 @@ use noex_testkit::quick_or_thorough;
 use test_servers::lists::{events, for_keys, millis, running, secs};
 use tokio::time::{Instant, sleep};
 
-const MIB: usize = 1 << 20;
+pub(crate) const MIB: usize = 1 << 20;
 
 /// The memory of a container, and of a process without entities.
-const TOTAL: usize = 128 * MIB;
+pub(crate) const TOTAL: usize = 128 * MIB;
 const BASE: usize = 10 * MIB;
 
 thread_local! {
@@ -34,7 +34,7 @@ thread_local! {
 
 /// The memory of a simulated process, which never returns any to its system.
 #[derive(Default)]
-struct Heap {
+pub(crate) struct Heap {
     allocated: AtomicUsize,
     resident: AtomicUsize,
 }
@@ -49,10 +49,10 @@ impl MemoryGauge for Heap {
     }
 }
 
-struct Allocation(Arc<Heap>, usize);
+pub(crate) struct Allocation(Arc<Heap>, usize);
 
 impl Allocation {
-    fn new(node: &LocalNode, size: usize) -> Self {
+    pub(crate) fn new(node: &LocalNode, size: usize) -> Self {
         let heap = node.extension_or_default::<Heap>();
         let allocated = heap.allocated.fetch_add(size, Relaxed) + size;
         heap.resident.fetch_max(allocated, Relaxed);
@@ -67,7 +67,7 @@ impl Drop for Allocation {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Page {
+pub(crate) struct Page {
     key: u64,
     ticks: bool,
     #[serde(skip)]
@@ -203,13 +203,13 @@ fn resident(net: &TestCluster, name: &str) -> usize {
     heap.used().unwrap()
 }
 
-fn starts(keys: Range<u64>) -> usize {
+pub(crate) fn starts(keys: Range<u64>) -> usize {
     STARTS.with_borrow(|starts| starts.range(keys).map(|(_, count)| count).sum())
 }
 
 /// Reads one of the `keys` after each `pause`, on "a", and does not wait for the answers. Returns
 /// how many calls have failed.
-async fn crawl(net: &TestCluster, keys: Range<u64>, pause: Duration) -> usize {
+pub(crate) async fn crawl(net: &TestCluster, keys: Range<u64>, pause: Duration) -> usize {
     let reads = keys.zip(0..).map(async |(key, index)| {
         sleep(pause * index).await;
         Page::of(key).read().await
@@ -218,7 +218,7 @@ async fn crawl(net: &TestCluster, keys: Range<u64>, pause: Duration) -> usize {
     results.iter().filter(|result| result.is_err()).count()
 }
 
-fn assert_healthy(net: &TestCluster, name: &str) {
+pub(crate) fn assert_healthy(net: &TestCluster, name: &str) {
     let resident = resident(net, name);
     assert!(resident < TOTAL * 85 / 100, "{name}: {}", resident / MIB);
     assert_eq!(events(net, name, EventKind::MemoryLow), 0, "{name}");

@@ -37,8 +37,13 @@ pub(crate) struct Common {
     pub(crate) awaiting_children: AtomicUsize,
     /// The size of the casts that wait because of the limit.
     pub(crate) limited_bytes: Arc<AtomicUsize>,
+    /// The size of the casts that wait for keys whose starts have long been failing.
+    pub(crate) failing_bytes: Arc<AtomicUsize>,
     /// Where and when an idle entity is looked for next.
     pub(crate) next_search: Mutex<Search>,
+    /// The same for the idle stops that the default memory limit brings forward. Fewer entities
+    /// qualify for these, so their failed searches say nothing about the others.
+    pub(crate) early_search: Mutex<Search>,
     /// The gate of the node's memory limit. Only set for a durable type.
     pub(crate) memory: Option<Arc<Gate>>,
     /// How often this node has stored messages while no node hosted the type, and not logged it
@@ -68,7 +73,9 @@ impl Common {
             running: AtomicUsize::new(0),
             awaiting_children: AtomicUsize::new(0),
             limited_bytes: Arc::default(),
+            failing_bytes: Arc::default(),
             next_search: Mutex::default(),
+            early_search: Mutex::default(),
             memory,
             unhosted: AtomicU64::new(0),
             asked_again: Mutex::default(),

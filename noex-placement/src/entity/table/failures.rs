@@ -6,7 +6,7 @@ use noex_gen_server::ending::Cause;
 
 use crate::start_limits::{FAILED_STARTS_MAX, RESTART_DELAY_MIN, init_timeout, restart_delay};
 
-/// The casts of a key are only dropped when its starts have failed for this long. Each call tries a
+/// A key is only *overdue* when its starts have failed for this long. Each call tries a
 /// start too, so [`FAILED_STARTS_MAX`] alone could be reached at once.
 const FAILING_TIME_MAX: Duration = Duration::from_secs(50);
 
@@ -27,7 +27,8 @@ pub(crate) enum Mailbox {
     Delayed(Instant),
     /// The calls fail, and the casts wait until this time.
     CastsWait(Instant),
-    Dropped,
+    /// The same for an overdue key. Its casts wait in the buffer of `failing_keys.rs`.
+    CastsBuffered(Instant),
 }
 
 impl Failures {
@@ -41,10 +42,10 @@ impl Failures {
             Cause::Killed => return Mailbox::Delayed(now + RESTART_DELAY_MIN),
             Cause::Itself => {
                 let delay = restart_delay(self.count);
-                let since = *self.since.get_or_insert(now);
+                self.since.get_or_insert(now);
                 self.count = self.count.saturating_add(1);
-                if self.count >= FAILED_STARTS_MAX && now >= since + FAILING_TIME_MAX {
-                    return Mailbox::Dropped;
+                if self.overdue_since(now).is_some() {
+                    return Mailbox::CastsBuffered(now + delay);
                 }
                 return Mailbox::CastsWait(now + delay);
             }
@@ -52,9 +53,15 @@ impl Failures {
         Mailbox::Passed
     }
 
-    /// Lets [`FAILING_TIME_MAX`] begin again, so that the next failure drops no cast.
+    /// Lets [`FAILING_TIME_MAX`] begin again, so that the key is not overdue.
     pub(crate) const fn extend_time(&mut self) {
         self.since = None;
+    }
+
+    /// Returns the time of the first failure, if the key is overdue.
+    pub(crate) fn overdue_since(self, now: Instant) -> Option<Instant> {
+        self.since
+            .filter(|since| self.count >= FAILED_STARTS_MAX && now >= *since + FAILING_TIME_MAX)
     }
 
     pub(crate) const fn init_timeout(self) -> Duration {
@@ -72,7 +79,7 @@ mod tests {
     use crate::clock::now;
 
     #[test]
-    fn casts_are_dropped_after_the_tenth_failed_start_in_a_row() {
+    fn a_key_is_overdue_after_the_tenth_failed_start_in_a_row() {
         let mut failures = Failures::default();
         let mut now = now();
         let mut starts = 1;
@@ -86,10 +93,13 @@ mod tests {
     }
 
     #[test]
-    fn many_calls_that_fail_to_start_a_key_do_not_drop_its_casts() {
+    fn many_calls_that_fail_to_start_a_key_do_not_make_it_overdue() {
         let mut failures = Failures::default();
         let now = now();
-        assert!((0..1_000).all(|_| failures.ended(Cause::Itself, false, now) != Mailbox::Dropped));
+        for _ in 0..1_000 {
+            let mailbox = failures.ended(Cause::Itself, false, now);
+            assert!(matches!(mailbox, Mailbox::CastsWait(_)));
+        }
     }
 
     #[test]

@@ -7,8 +7,9 @@ use std::sync::atomic::Ordering;
 use noex_core::id::EncodedKey;
 use noex_core::inspect::MessageKind;
 use noex_core::process::{catch_future, current_pid};
-use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report, task};
+use noex_core::{EventKind, ExitReason, LocalNode, Pid, report, task};
 use noex_durable::{Blame, Store};
+use noex_gen_server::connections::Counts;
 use noex_gen_server::ending::{Activity, Cause, Ending, Phase};
 use noex_gen_server::mail::Mail;
 use noex_gen_server::moving::State;
@@ -22,7 +23,7 @@ use super::new_entity::Entry;
 use super::processes::{EntityProcess, Keyed};
 use super::restarts::{End, Outcome};
 use super::slot::{Slot, Step, WaitingKey};
-use super::starting;
+use super::{failing_keys, starting};
 use crate::clock::now;
 use crate::courier::{Held, Queue};
 use crate::named_children::NamedChildren;
@@ -55,8 +56,11 @@ pub(crate) fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) 
     if let Some(memory) = &entities.common.memory {
         memory.note_end(process.pid());
     }
-    let mut dropped = Vec::new();
+    if entities.common.is_movable() {
+        Counts::of(node).take_successor(process.pid());
+    }
     let mut is_given_up = false;
+    let mut is_buffered = false;
     if table.erased().is_abandoned() {
         // Nothing starts on this node any more, and nothing leaves it.
     } else if !was_current {
@@ -79,6 +83,7 @@ pub(crate) fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) 
             failures.extend_time();
         }
         let mailbox = note_end(&mut slot, key, cause, has_progressed);
+        is_buffered = matches!(mailbox, Mailbox::CastsBuffered(_));
         let restarts = if mailbox != Mailbox::Passed {
             false
         } else if slot.is_open() {
@@ -97,9 +102,9 @@ pub(crate) fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) 
         } else {
             let mail = match mailbox {
                 Mailbox::Passed | Mailbox::Delayed(_) => ending.mail(),
-                Mailbox::CastsWait(_) | Mailbox::Dropped => ending.casts(),
+                Mailbox::CastsWait(_) | Mailbox::CastsBuffered(_) => ending.casts(),
             };
-            dropped = keep_waiting(entities, &mut slot, key, mailbox, mail, ending.state.take());
+            keep_waiting(entities, &mut slot, key, mailbox, mail, ending.state.take());
             if !slot.is_open() && !named_children.is_empty() {
                 await_children(kind, entities, &mut slot, key, named_children);
             }
@@ -113,7 +118,10 @@ pub(crate) fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) 
 
     entities.common.running.fetch_sub(1, Ordering::SeqCst);
     Entities::unlock(slot);
-    report_end(entities, key, ending.cause, ending.reason, dropped);
+    report_end(entities, key, ending.cause, ending.reason);
+    if is_buffered {
+        failing_keys::trim(entities);
+    }
     if is_given_up {
         report_given_up(entities, key);
     }
@@ -262,57 +270,55 @@ fn report_given_up(entities: Entities<'_>, key: &EncodedKey) {
 fn note_end(slot: &mut Slot, key: &EncodedKey, cause: Cause, has_progressed: bool) -> Mailbox {
     let mut failures = slot.failures.remove(key).unwrap_or_default();
     let mailbox = failures.ended(cause, has_progressed, now());
-    if !failures.is_none() && mailbox != Mailbox::Dropped {
+    if !failures.is_none() {
         slot.failures.insert(key.clone(), failures);
     }
     mailbox
 }
 
-/// Keeps what a process has left behind. Returns the messages that are dropped instead.
+/// Keeps what a process has left behind.
 fn keep_waiting(
     entities: Entities<'_>,
     slot: &mut Slot,
     key: &EncodedKey,
     mailbox: Mailbox,
-    mail: Vec<Mail>,
+    mut mail: Vec<Mail>,
     state: Option<State>,
-) -> Vec<Held> {
+) {
+    let is_buffered = matches!(mailbox, Mailbox::CastsBuffered(_));
+    if is_buffered {
+        // Wake-ups have their own retries, which must be able to end.
+        mail.retain(Mail::is_cast);
+    }
     if slot.is_open() && mail.is_empty() && state.is_none() {
         slot.failures.remove(key);
-        return Vec::new();
+        return;
     }
 
     let to = entities.courier.id(slot.number, key.clone());
-    let mail = mail
-        .into_iter()
-        .map(|mail| Held::new(Arc::clone(&to), mail));
-    let mut queue = Queue::default();
-    let mut dropped = Vec::new();
-    if mailbox == Mailbox::Dropped {
-        dropped.extend(mail);
-    } else {
-        queue.prepend(mail);
+    let mut held = Vec::from_iter(
+        mail.into_iter()
+            .map(|mail| Held::new(Arc::clone(&to), mail)),
+    );
+    if is_buffered {
+        failing_keys::charge(entities, &mut held);
     }
+    let mut queue = Queue::default();
+    queue.prepend(held.into_iter());
 
     let at = match mailbox {
-        Mailbox::Delayed(at) | Mailbox::CastsWait(at) if slot.is_open() => at,
-        Mailbox::Passed | Mailbox::Delayed(_) | Mailbox::CastsWait(_) | Mailbox::Dropped => now(),
+        _ if !slot.is_open() => now(),
+        Mailbox::Passed => now(),
+        Mailbox::Delayed(at) | Mailbox::CastsWait(at) | Mailbox::CastsBuffered(at) => at,
     };
     // A resident is kept even without messages, because its holder has to forget it.
     slot.waiting
         .insert(key.clone(), WaitingKey::new(Step::Ready(at), state, queue));
     entities.visit_soon(slot.number);
-    dropped
 }
 
-/// Logs the end of a process if it has failed, and fails the `dropped` messages.
-fn report_end(
-    entities: Entities<'_>,
-    key: &EncodedKey,
-    cause: Cause,
-    exit: Option<&ExitReason>,
-    dropped: Vec<Held>,
-) {
+/// Logs the end of a process if it has failed.
+fn report_end(entities: Entities<'_>, key: &EncodedKey, cause: Cause, exit: Option<&ExitReason>) {
     let failure = match exit {
         Some(ExitReason::NameConflict(_)) => None,
         Some(reason) if reason.is_orderly() => None,
@@ -322,7 +328,6 @@ fn report_end(
     };
     if let Some(reason) = failure {
         let entity = entities.common.name;
-        let dropped = dropped.iter().filter(|held| held.mail.is_cast()).count();
         let state = if entities.common.is_durable() {
             "unstored changes"
         } else {
@@ -335,14 +340,8 @@ fn report_end(
             entity,
             ?key,
             reason,
-            dropped,
             "entity failed: dropping its {state}; its other messages wait for its next start"
         );
-    }
-
-    let error = CallError::Exited(exit.cloned().unwrap_or(ExitReason::Killed));
-    for held in dropped {
-        entities.courier.fail(entities.node, held, &error);
     }
 }
 

@@ -73,6 +73,7 @@ impl Table {
         );
         if let Some(memory) = &table.seats.common.memory {
             memory.add_type(kind);
+            crate::memory::watch_by_default(node);
         }
         if let Some(registry) = Registry::of(node) {
             let prefix = format!("{}/", table.seats.common.host_name);

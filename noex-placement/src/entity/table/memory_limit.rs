@@ -34,6 +34,10 @@ impl EntityType for Kind {
         room::stop_idle(entities(self, node), None, scope)
     }
 
+    fn stop_early(&'static self, node: &LocalNode) -> bool {
+        room::stop_early(entities(self, node))
+    }
+
     fn is_exhausted(&'static self, node: &LocalNode, scope: OwnWork) -> bool {
         room::is_exhausted(entities(self, node), scope)
     }

@@ -17,6 +17,7 @@ mod common;
 mod keys;
 mod entities;
 mod room;
+mod failing_keys;
 pub(super) mod starting;
 mod lookup;
 mod table_ref;

@@ -8,11 +8,12 @@ use noex_core::mailbox::Info;
 use noex_core::{ExitReason, Pid};
 use noex_durable::MakeRoom;
 use noex_gen_server::connections::Counts;
-use noex_gen_server::durable::{ActiveServers, OwnWork};
+use noex_gen_server::durable::{ActiveServers, IdleEarly, OwnWork};
+use parking_lot::Mutex;
 
 use super::entities::Entities;
 use super::processes::{EntityProcess, Tag};
-use super::search::Hand;
+use super::search::{Hand, Search};
 use super::slot::Slot;
 use crate::clock::now;
 use crate::courier::{Held, SLOTS};
@@ -100,28 +101,55 @@ pub(crate) fn waiting_call(entities: Entities<'_>, held: &Held) -> Option<Waitin
 /// Asks the idle entity to stop that has been used least lately. Returns `false` if there is none.
 /// `locked` is the slot that this thread has locked.
 pub(crate) fn stop_idle(entities: Entities<'_>, locked: Option<&Slot>, scope: OwnWork) -> bool {
-    let mut search = entities.common.next_search.lock();
-    if search.is_paused(scope, entities.common.running(), now()) {
-        return false;
-    }
-    let mut sweep = Sweep {
-        entities,
-        activities: Activities::of(entities),
-        scope,
-        has_used: false,
-        has_busy: false,
-    };
-    let Some(pid) = sweep.find_idle(&mut search.hand, locked) else {
-        search.failed(scope, sweep.has_busy, now());
+    let search = &entities.common.next_search;
+    let Some(pid) = find_idle(entities, search, locked, scope, &|_| true) else {
         return false;
     };
-    drop(search);
-
     if let Some(memory) = &entities.common.memory {
         memory.note_stop(pid);
     }
     entities.node.post(pid, Info::Other(Box::new(MakeRoom)));
     entities.node.post(pid, Info::Stop(ExitReason::Normal))
+}
+
+/// Like [`stop_idle`], but the entity only stops if its idle timeout would stop it.
+pub(crate) fn stop_early(entities: Entities<'_>) -> bool {
+    let Some(memory) = &entities.common.memory else {
+        return false;
+    };
+    let search = &entities.common.early_search;
+    let takes = |pid| memory.try_ask_early(pid);
+    let Some(pid) = find_idle(entities, search, None, OwnWork::None, &takes) else {
+        return false;
+    };
+    entities.node.post(pid, Info::Other(Box::new(IdleEarly)))
+}
+
+/// Continues a `search` up to the first idle entity for which `takes` returns `true`.
+fn find_idle(
+    entities: Entities<'_>,
+    search: &Mutex<Search>,
+    locked: Option<&Slot>,
+    scope: OwnWork,
+    takes: &dyn Fn(Pid) -> bool,
+) -> Option<Pid> {
+    let mut search = search.lock();
+    if search.is_paused(scope, entities.common.running(), now()) {
+        return None;
+    }
+    let mut sweep = Sweep {
+        entities,
+        activities: Activities::of(entities),
+        scope,
+        takes,
+        has_used: false,
+        has_busy: false,
+    };
+    let found = sweep.find_idle(&mut search.hand, locked);
+    if found.is_none() {
+        search.failed(scope, sweep.has_busy, now());
+    }
+    found
 }
 
 /// Returns `true` if a wider scope may make room, because no entity in this one will.
@@ -172,6 +200,7 @@ struct Sweep<'a> {
     entities: Entities<'a>,
     activities: Activities,
     scope: OwnWork,
+    takes: &'a dyn Fn(Pid) -> bool,
     /// Whether an entity was only spared because of its uses, in the current circle.
     has_used: bool,
     /// Whether one that is in no narrower scope was spared because it is busy.
@@ -222,7 +251,7 @@ impl Sweep<'_> {
                 self.has_busy |= work == self.scope;
             } else if was_used {
                 self.has_used = true;
-            } else {
+            } else if (self.takes)(process.pid()) {
                 *next = number + 1;
                 return Some(process.pid());
             }

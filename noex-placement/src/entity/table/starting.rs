@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 use noex_core::id::EncodedKey;
 use noex_core::{CallError, Pid};
 use noex_durable::Store;
+use noex_gen_server::connections::Counts;
 use noex_gen_server::durable::wake_up;
 use noex_gen_server::mail::Mail;
 use noex_gen_server::moving::State;
@@ -257,6 +258,9 @@ pub(crate) fn start(
     let process = unstarted.process();
     let pid = process.pid();
     let number = slot.processes.insert(process);
+    if state.is_some() || slot.restarts.contains(key) {
+        Counts::of(entities.node).add_successor(pid);
+    }
     slot.restarts.started(key, now);
     entities.common.running.fetch_add(1, Ordering::SeqCst);
     if let Some(memory) = &entities.common.memory {
