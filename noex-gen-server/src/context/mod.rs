@@ -4,4 +4,8 @@ pub(crate) mod server_context;
 mod timers;
 pub(crate) mod key;
 pub(crate) mod pending_work;
+pub(crate) mod origin;
+pub(crate) mod move_wait;
+pub(crate) mod moving_timers;
+mod idle_delay;
 mod hints;

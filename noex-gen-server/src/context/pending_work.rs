@@ -6,17 +6,24 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use bytes::Bytes;
+use noex_core::inspect::MessageKind;
 use noex_core::mailbox::Info;
 use noex_core::process::Contained;
+use noex_core::sorted::SortedMap;
 use noex_core::trace::Step;
 use noex_core::{ExitReason, LocalNode, Pid, TimerRef, TraceContext};
 use once_cell::race::OnceBox;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::move_wait::MoveWait;
+use super::moving_timers::CastCodec;
+use super::origin::{Origin, Origins};
 use crate::GenServer;
 use crate::connections::AnyClients;
 use crate::durable::{ActiveServers, Keeper, OwnWork};
+use crate::hosting::moving::WaitRequest;
 use crate::lifecycle::ending::{Activity, Cause, Seat};
 use crate::run::traced::Traced;
 use crate::task::{OwnTasks, StreamItem};
@@ -33,7 +40,9 @@ pub(crate) struct PendingWork {
     pending: AtomicBool,
     /// Whether the server was added to the [`ActiveServers`].
     is_listed: AtomicBool,
-    state: Mutex<State>,
+    /// Whether the state has a [`MoveWait`].
+    pub(super) is_waiting_to_move: AtomicBool,
+    pub(super) state: Mutex<State>,
     /// Only set for durable servers.
     pub(crate) keeper: OnceLock<Arc<dyn Keeper>>,
     pub(crate) tasks: OwnTasks,
@@ -42,10 +51,12 @@ pub(crate) struct PendingWork {
 }
 
 #[derive(Default)]
-struct State {
-    timers: BTreeMap<TimerRef, Contained<Entry>>,
-    continuations: VecDeque<Contained<Continuation>>,
-    idle: Option<Idle>,
+pub(super) struct State {
+    pub(super) timers: BTreeMap<TimerRef, Contained<Entry>>,
+    pub(super) continuations: VecDeque<Contained<Continuation>>,
+    pub(super) idle: Option<Idle>,
+    pub(super) origins: Origins,
+    pub(super) moving: Option<Box<Moving>>,
     hibernate: bool,
     /// Whether the server follows a `StopRequest`.
     is_asked_to_stop: bool,
@@ -61,6 +72,16 @@ struct State {
     has_ticked: bool,
     /// The activity of a durable server when it began to end.
     last_activity: Option<Activity>,
+}
+
+/// What only a server needs that is about to move, or has arrived with timers.
+#[derive(Default)]
+pub(super) struct Moving {
+    pub(super) wait_request: Option<WaitRequest>,
+    pub(super) wait: Option<MoveWait>,
+    /// The encoded casts of the timers that have moved here, and of those that their handlers have
+    /// set.
+    pub(super) replaceable: SortedMap<TimerRef, Bytes>,
 }
 
 /// The message that a timer or a task delivers to its server.
@@ -155,8 +176,15 @@ impl LazyWork {
 
     pub(crate) fn next_continuation(&self) -> Option<Continuation> {
         let work = self.get().filter(|work| work.is_pending())?;
-        let next = work.state.lock().continuations.pop_front();
-        next.map(Contained::into_inner)
+        let mut state = work.state.lock();
+        let next = state.continuations.pop_front()?;
+        state.origins.begin_continuation();
+        Some(next.into_inner())
+    }
+
+    /// Returns the work of a server that waits for its replies and tasks before it moves.
+    pub(crate) fn waiting_to_move(&self) -> Option<&PendingWork> {
+        self.get().filter(|work| work.is_waiting_to_move())
     }
 
     /// Prevents the current event from restarting the idle time-out, because the event is not a
@@ -177,24 +205,42 @@ pub(crate) enum Expired {
     Message(Message, Option<TraceContext>),
 }
 
-enum Entry {
-    Once(Message, Option<TraceContext>),
+pub(super) enum Entry {
+    Once(Once),
     Every {
         period: Duration,
         due: Instant,
         make: Box<dyn FnMut() -> Message + Send>,
         has_fired: bool,
+        origin: Origin,
     },
 }
 
-struct Idle {
-    after: Duration,
+/// A timer that fires once.
+pub(super) struct Once {
+    pub(super) message: Message,
+    pub(super) trace: Option<TraceContext>,
+    pub(super) origin: Origin,
+    /// Set if the timer can move with the state.
+    pub(super) codec: Option<&'static CastCodec>,
+}
+
+impl Entry {
+    pub(super) const fn origin(&self) -> Origin {
+        match self {
+            Self::Once(Once { origin, .. }) | Self::Every { origin, .. } => *origin,
+        }
+    }
+}
+
+pub(super) struct Idle {
+    pub(super) after: Duration,
     /// The time at which the last message was handled.
-    since: Instant,
+    pub(super) since: Instant,
     /// The idle timer. It runs until `Info::Idle` is delivered, and starts again after the next
     /// message. Messages don't restart a running timer. Instead, when it expires too early, it is
     /// restarted for the rest of the idle time.
-    timer: Option<TimerRef>,
+    pub(super) timer: Option<TimerRef>,
     /// Whether the current event is a message, which restarts the idle time-out. `Info::Idle` and
     /// cancelled timers don't count as messages.
     is_message: bool,
@@ -209,11 +255,18 @@ impl PendingWork {
         owner: Pid,
         delay: Duration,
         message: Message,
+        last_message: Option<MessageKind>,
     ) -> TimerRef {
         note_timer();
-        let entry = Entry::Once(message, TraceContext::current());
+        let trace = TraceContext::current();
         // Lock first, so that the timer can't expire and be looked up before its entry exists.
         let mut state = self.state.lock();
+        let entry = Entry::Once(Once {
+            message,
+            trace,
+            origin: state.origins.begin_work(last_message),
+            codec: None,
+        });
         let timer = node.start_timer(owner, delay);
         state.timers.insert(timer, Contained::new(entry));
         timer
@@ -225,6 +278,7 @@ impl PendingWork {
         owner: Pid,
         period: Duration,
         make: Box<dyn FnMut() -> Message + Send>,
+        last_message: Option<MessageKind>,
     ) -> TimerRef {
         note_timer();
         let mut state = self.state.lock();
@@ -235,6 +289,7 @@ impl PendingWork {
             due,
             make,
             has_fired: false,
+            origin: state.origins.begin_work(last_message),
         };
         state.timers.insert(timer, Contained::new(entry));
         timer
@@ -244,8 +299,22 @@ impl PendingWork {
     pub(crate) fn forget(&self, timer: TimerRef) -> bool {
         // The message is dropped after the lock is released, because its destructor can run any
         // code.
-        let forgotten = self.state.lock().timers.remove(&timer);
+        let mut state = self.state.lock();
+        let forgotten = state.timers.remove(&timer);
+        state.take_replaceable(timer);
+        drop(state);
         forgotten.is_some()
+    }
+
+    /// Returns the origin of a task that begins now.
+    pub(crate) fn begin_task(&self, last_message: Option<MessageKind>) -> Origin {
+        self.state.lock().origins.begin_work(last_message)
+    }
+
+    /// Records that the next handler takes the result of a task with this `origin`.
+    pub(crate) fn note_result(&self, origin: Origin) {
+        self.state.lock().origins.begin_own_message(origin);
+        self.note_own_message();
     }
 
     pub(crate) fn has(&self, timer: TimerRef) -> bool {
@@ -267,10 +336,16 @@ impl PendingWork {
         self.pending.store(true, Ordering::Relaxed);
     }
 
-    pub(crate) fn continue_with(&self, value: Box<dyn Any + Send>) {
+    pub(crate) fn continue_with(
+        &self,
+        value: Box<dyn Any + Send>,
+        last_message: Option<MessageKind>,
+    ) {
         let traced = TraceContext::current().map(|trace| Traced::new(Step::Continue, trace));
         let continuation = Contained::new(Continuation { value, traced });
-        self.state.lock().continuations.push_back(continuation);
+        let mut state = self.state.lock();
+        state.origins.begin_work(last_message);
+        state.continuations.push_back(continuation);
         self.pending.store(true, Ordering::Relaxed);
     }
 
@@ -291,9 +366,6 @@ impl PendingWork {
     /// Records the activity of a durable server that leaves its loop, because `terminate` may
     /// cancel its timers and tasks, or fail.
     pub(crate) fn note_stop(&self, node: &LocalNode, reason: &ExitReason) {
-        if let Some(clients) = self.clients.get() {
-            clients.handle_loop_ended();
-        }
         if *reason == ExitReason::Normal {
             self.state.lock().last_activity = Some(Activity::Idle);
         } else {
@@ -424,6 +496,7 @@ impl PendingWork {
             return false;
         }
         state.handler = Activity::Idle;
+        state.origins.end_message();
         if let Some(streamed) = state.streamed.take() {
             node.post(owner, Info::Other(streamed));
         }
@@ -435,8 +508,14 @@ impl PendingWork {
             idle.timer
                 .get_or_insert_with(|| node.start_timer(owner, after));
         }
-        self.pending.store(state.idle.is_some(), Ordering::Relaxed);
+        let is_pending = state.idle.is_some() || self.is_waiting_to_move();
+        self.pending.store(is_pending, Ordering::Relaxed);
         std::mem::take(&mut state.hibernate)
+    }
+
+    /// Returns when the last message was handled, if the server has an idle time-out.
+    pub(crate) fn idle_since(&self) -> Option<Instant> {
+        self.state.lock().idle.as_ref().map(|idle| idle.since)
     }
 
     /// Lets the current event restart the idle time-out, as a message does.
@@ -454,6 +533,9 @@ impl PendingWork {
         if let Some(idle) = &mut state.idle {
             idle.is_message = !matches!(due, None | Some(Expired::Idle));
         }
+        if state.origins.is_inherited() {
+            self.set_pending();
+        }
         if self.keeper.get().is_some() && matches!(due, Some(Expired::Message(..))) {
             // The handler may fail before it has started the next timer.
             state.handler = Activity::Active;
@@ -465,6 +547,18 @@ impl PendingWork {
 }
 
 impl State {
+    pub(super) fn moving(&mut self) -> &mut Moving {
+        self.moving.get_or_insert_default()
+    }
+
+    /// Returns `true` if `timer` has moved here, or continues one that has.
+    fn take_replaceable(&mut self, timer: TimerRef) -> bool {
+        match &mut self.moving {
+            Some(moving) => moving.replaceable.remove(&timer).is_some(),
+            None => false,
+        }
+    }
+
     fn due(&mut self, node: &LocalNode, owner: Pid, timer: TimerRef) -> Option<Expired> {
         let now = Instant::now();
         if let Some(idle) = self.idle.as_mut().filter(|idle| idle.timer == Some(timer)) {
@@ -481,8 +575,10 @@ impl State {
             due,
             make,
             has_fired,
+            origin,
         } = &mut **self.timers.get_mut(&timer)?
         {
+            self.origins.begin_own_message(*origin);
             *due = next_due(*due, *period, now);
             let message = make();
             node.restart_timer(owner, timer, *due);
@@ -492,9 +588,11 @@ impl State {
             return Some(Expired::Message(message, None));
         }
         match self.timers.remove(&timer)?.into_inner() {
-            Entry::Once(message, trace) => {
-                self.note_type(&message);
-                Some(Expired::Message(message, trace))
+            Entry::Once(once) => {
+                self.note_type(&once.message);
+                self.origins.begin_own_message(once.origin);
+                self.origins.follows_move = self.take_replaceable(timer);
+                Some(Expired::Message(once.message, once.trace))
             }
             Entry::Every { .. } => None,
         }

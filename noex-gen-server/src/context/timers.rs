@@ -4,8 +4,10 @@ use std::any::Any;
 use std::time::Duration;
 
 use noex_core::explorer::{Effect, Seen};
+use noex_core::inspect::MessageKind;
 use noex_core::{Pid, TimerRef, explorer};
 
+use crate::context::moving_timers::CastCodec;
 use crate::context::pending_work::Message;
 use crate::{Context, GenServer};
 
@@ -20,6 +22,11 @@ const PERIOD_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
 /// already fired.
 impl<S: GenServer> Context<S> {
     /// Casts `message` to the server itself after `delay`.
+    ///
+    /// If the handler of a call or a cast sets the timer, it delays the idle stop of an entity by up
+    /// to an hour. The timer moves with a movable or durable state, unless the program keeps the
+    /// [`TimerRef`] or has a `#[continue_]` method that runs at the start: see
+    /// `noex::guide::moving_state`.
     ///
     /// # Examples
     /// A lamp that switches itself off a minute after the last motion:
@@ -76,7 +83,23 @@ impl<S: GenServer> Context<S> {
         explorer::sets_timer(delay);
         let message = Message::cast::<S>(message);
         self.active_work()
-            .start_once(self.node(), self.pid(), delay, message)
+            .start_once(self.node(), self.pid(), delay, message, self.last_message())
+    }
+
+    /// Called by `#[noex::server]` for each `cast_after` whose result the program drops.
+    #[doc(hidden)]
+    pub fn __discard_timer(&self, timer: TimerRef, is_conditional: bool) {
+        if const { S::STATE_CODEC.is_some() }
+            && let Some(codec) = const { CastCodec::of::<S>() }
+        {
+            self.pending_work().discard_timer(
+                self.node(),
+                self.pid(),
+                timer,
+                codec,
+                is_conditional,
+            );
+        }
     }
 
     /// Sends `message` to the server itself after `delay`. It is passed to
@@ -138,7 +161,7 @@ impl<S: GenServer> Context<S> {
         explorer::sets_timer(delay);
         let message = Message::Info(Box::new(message));
         self.active_work()
-            .start_once(self.node(), self.pid(), delay, message)
+            .start_once(self.node(), self.pid(), delay, message, self.last_message())
     }
 
     /// Like [`send_after`](Self::send_after), but sends `message` to another process on this node.
@@ -289,7 +312,12 @@ impl<S: GenServer> Context<S> {
         explorer::sees(Seen::SetsUp("plain timer"));
         let period = period.clamp(PERIOD_MIN, PERIOD_MAX);
         self.active_work()
-            .start_every(self.node(), self.pid(), period, make)
+            .start_every(self.node(), self.pid(), period, make, self.last_message())
+    }
+
+    /// Returns the kind of the message that is being handled, or `None` during the start.
+    pub(crate) fn last_message(&self) -> Option<MessageKind> {
+        self.process().mailbox().last_kind()
     }
 }
 
@@ -341,7 +369,8 @@ impl<S: GenServer> Context<S> {
     /// ```
     pub fn continue_with(&self, value: impl Any + Send) {
         explorer::did(|| Effect::Continues);
-        self.pending_work().continue_with(Box::new(value));
+        self.pending_work()
+            .continue_with(Box::new(value), self.last_message());
     }
 
     /// Delivers [`Info::Idle`](noex_core::mailbox::Info::Idle) once the server has been idle for

@@ -4,13 +4,14 @@ use std::any::Any;
 use std::fmt;
 
 use bytes::Bytes;
-use noex_core::call::dropping_state;
+use noex_core::call::{Moment, dropping_state};
 use noex_core::codec::preserve;
 use noex_core::explorer::{self, Data, Seen};
 use noex_core::id::EncodedKey;
 use noex_core::mailbox::Info;
 use noex_core::process::Contained;
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report};
+use tokio::time::Instant;
 
 use crate::versions::{self, DroppedFields, EncodedState, decode_known};
 use crate::{Context, GenServer};
@@ -221,11 +222,28 @@ impl fmt::Debug for State {
 
 /// Asks a server to stop with this reason, and to leave its state to its next process.
 #[derive(Debug)]
-pub(crate) struct StopRequest(pub(crate) ExitReason);
+pub(crate) struct StopRequest(pub(crate) ExitReason, pub(crate) Moment);
 
 /// Returns the request to stop with `reason`. After `terminate`, a movable server leaves its state
 /// to its [hook](crate::lifecycle::ending::ExitHook) or [seat](crate::lifecycle::ending::Seat).
+///
+/// An entity first waits for its late replies and its tasks, for up to 2 s.
 #[must_use]
 pub fn stop_request(reason: ExitReason) -> Info {
-    Info::Other(Box::new(StopRequest(reason)))
+    Info::Other(Box::new(StopRequest(reason, Moment::now())))
+}
+
+/// Tells a distributed child that its next stop is for a move.
+#[derive(Debug)]
+pub(crate) struct WaitRequest {
+    pub(crate) made: Moment,
+    pub(crate) limit: Option<Instant>,
+}
+
+/// Returns the request that makes a server wait at its next stop, as an entity does, but not beyond
+/// `limit`. It must arrive before the request to stop.
+#[must_use]
+pub fn wait_request(limit: Option<Instant>) -> Info {
+    let made = Moment::now();
+    Info::Other(Box::new(WaitRequest { made, limit }))
 }

@@ -8,6 +8,7 @@ use noex_core::mailbox::{Incoming, Info};
 use noex_core::process::Process;
 use noex_core::{CallError, Pid, ReplyTo, TraceContext};
 
+use crate::context::moving_timers::CastCodec;
 use crate::context::server_context::Deadline;
 use crate::durable::{decode_stored, is_durable};
 use crate::protocols::Decoder;
@@ -87,6 +88,7 @@ pub(crate) fn into_action<S: GenServer>(
         is_durable: const { is_durable::<S>() },
         takes_wake_ups: S::TAKES_WAKE_UPS,
         stops_when_idle,
+        cast_codec: const { CastCodec::of::<S>() },
         typed: &mut decoded,
     };
     let next = match incoming {

@@ -188,6 +188,6 @@ fn unwrapped(envelope: Option<Envelope>, protocol: u64, payload: &[u8]) -> (u64,
 }
 
 /// Returns `true` for the protocol names of noex's own servers, whose callers expect no refusal.
-fn is_part_of_noex(protocol: &str) -> bool {
+pub(super) fn is_part_of_noex(protocol: &str) -> bool {
     protocol.starts_with("noex.") || protocol.starts_with("noex_supervisor::")
 }

@@ -3,22 +3,24 @@
 
 use std::any::Any;
 
-use noex_core::call::Inbound;
+use noex_core::call::{Inbound, OwedReplies};
 use noex_core::explorer::{self, Data, Seen};
 use noex_core::inspect::MessageKind;
 use noex_core::mailbox::Info;
 use noex_core::trace::Step;
 use noex_core::undecodable::Sender;
-use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, TraceContext, report};
+use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, TimerRef, TraceContext, report};
 
 use crate::calls::enveloped::{self, COMMIT_WAIT, Envelope, READ_AHEAD_MAX, READING};
 use crate::connections::{AnyClients, OnTimer, PresenceChanged};
-use crate::context::pending_work::{Expired, LazyWork, Message};
+use crate::context::move_wait::{Checked, DelayedStop};
+use crate::context::moving_timers::{self, CastCodec};
+use crate::context::pending_work::{Expired, LazyWork, Message, PendingWork};
 use crate::context::server_context::Deadline;
-use crate::durable::{Alarm, Change, Keeper, Prompted, WokenUp, is_wake_up};
+use crate::durable::{Alarm, Change, IdleEarly, Keeper, Prompted, WokenUp, is_wake_up};
 use crate::hosting::entity::{AnyEntity, answer_locate};
-use crate::hosting::moving::{StopRequest, cause_of};
-use crate::run::admission::Taker;
+use crate::hosting::moving::{StopRequest, WaitRequest, cause_of};
+use crate::run::admission::{Taker, is_part_of_noex};
 use crate::run::request::protocol_of;
 use crate::run::traced::Traced;
 use crate::task::{StreamItem, TaskResult};
@@ -33,6 +35,7 @@ pub(crate) struct Intake<'a> {
     pub(crate) is_durable: bool,
     pub(crate) takes_wake_ups: bool,
     pub(crate) stops_when_idle: bool,
+    pub(crate) cast_codec: Option<&'static CastCodec>,
     pub(crate) typed: &'a mut dyn Typed,
 }
 
@@ -86,7 +89,13 @@ impl<'a> Intake<'a> {
 
     pub(crate) fn take_info(&mut self, info: Info) -> Next {
         match info {
-            Info::Stop(reason) => self.stop(reason),
+            Info::Stop(reason) => self.take_stop(reason),
+            Info::Exit(exit)
+                if Some(exit.from) == self.typed.parent()
+                    && let Some(work) = self.work.waiting_to_move() =>
+            {
+                self.stop_after_wait(work.end_wait(self.node, self.pid))
+            }
             Info::Exit(exit) if Some(exit.from) == self.typed.parent() => Next::Stop(exit.reason),
             // The registry of this node stops a server that has lost its cluster-wide name.
             Info::Exit(exit)
@@ -105,6 +114,7 @@ impl<'a> Intake<'a> {
                 }
                 Next::Nothing
             }
+            Info::Timer(timer) if let Some(next) = self.check_wait(timer) => next,
             Info::Timer(timer)
                 if let Some(clients) = self.clients()
                     && let Some(on_timer) = clients.handle_timer(timer) =>
@@ -129,6 +139,88 @@ impl<'a> Intake<'a> {
             Info::Other(posted) => self.take_posted(posted),
             info => Next::Info(info, None),
         }
+    }
+
+    fn take_stop(&self, reason: ExitReason) -> Next {
+        let Some(work) = self.work.get() else {
+            return Next::Stop(reason);
+        };
+        if work.is_waiting_to_move() {
+            if work.delays_stop(&reason) {
+                return self.pass();
+            }
+            return self.stop_after_wait(work.end_wait(self.node, self.pid));
+        }
+        if reason == ExitReason::Shutdown
+            && let Some(request) = work.take_wait_request()
+        {
+            let leaves_state = false;
+            return self.wait_and_stop(
+                work,
+                DelayedStop {
+                    reason,
+                    leaves_state,
+                },
+                &request,
+            );
+        }
+        self.stop(reason)
+    }
+
+    fn take_stop_request(&self, StopRequest(reason, made): StopRequest) -> Next {
+        let work = self.work.get_or_create();
+        if work.is_waiting_to_move() {
+            return self.pass();
+        }
+        let leaves_state = true;
+        let stop = DelayedStop {
+            reason,
+            leaves_state,
+        };
+        if let Some(request) = work.take_wait_request() {
+            return self.wait_and_stop(work, stop, &request);
+        }
+        if self.node.key_of(self.pid).is_some() && !self.work.is_asked_to_stop() {
+            return self.wait_and_stop(work, stop, &WaitRequest { made, limit: None });
+        }
+        self.stop_after_wait(stop)
+    }
+
+    /// Stops for a move, after the late replies and the tasks have finished.
+    fn wait_and_stop(&self, work: &PendingWork, stop: DelayedStop, request: &WaitRequest) -> Next {
+        let protocol = (self.taker.protocol)();
+        if is_part_of_noex(protocol) || noex_core::is_internal(protocol) {
+            return self.stop_after_wait(stop);
+        }
+        let replies = OwedReplies::of(self.node, self.pid, request.made);
+        match work.begin_wait(self.node, self.pid, stop, replies, request.limit) {
+            Some(stop) => self.stop_after_wait(stop),
+            None => self.pass(),
+        }
+    }
+
+    /// Returns `None` if `timer` does not belong to the wait before a move.
+    fn check_wait(&self, timer: TimerRef) -> Option<Next> {
+        let work = self.work.waiting_to_move()?;
+        match work.check_wait(self.node, self.pid, timer) {
+            Checked::OtherTimer => None,
+            Checked::Waiting => Some(self.pass()),
+            Checked::Over(stop) => Some(self.stop_after_wait(stop)),
+        }
+    }
+
+    fn stop_after_wait(&self, stop: DelayedStop) -> Next {
+        if stop.leaves_state {
+            self.work.get_or_create().set_asked_to_stop();
+        }
+        self.stop(stop.reason)
+    }
+
+    /// Runs no handler, for an item that is not a message of the program.
+    fn pass(&self) -> Next {
+        self.work.keep_idle_timer();
+        self.taker.pass();
+        Next::Nothing
     }
 
     /// Follows a request to stop. `#[presence]` may have to run before that.
@@ -161,7 +253,8 @@ impl<'a> Intake<'a> {
         }
     }
 
-    /// An idle entity stops, unless it has clients, or a caller waits for its next commit.
+    /// An idle entity stops, unless it has clients, a caller waits for its next commit, or a cast
+    /// that a message has asked for is pending.
     fn take_idle(&self) -> Next {
         if !self.stops_when_idle {
             return Next::Info(Info::Idle, None);
@@ -171,7 +264,24 @@ impl<'a> Intake<'a> {
             self.work.get_or_create().restart_idle_timer();
             return Next::Nothing;
         }
+        let work = self.work.get_or_create();
+        if work.is_waiting_to_move() || work.delay_idle_stop(self.node, self.pid) {
+            return self.pass();
+        }
         Next::Stop(ExitReason::Normal)
+    }
+
+    /// Brings the idle stop of a durable entity forward, if nothing would prevent that stop.
+    fn take_early_idle(&self, request: IdleEarly) -> Next {
+        let is_in_use =
+            self.clients().is_some_and(AnyClients::is_in_use) || self.keeper().is_awaited();
+        let work = self.work.get_or_create();
+        if self.stops_when_idle && !is_in_use && request.applies_to(self.node, self.pid, work) {
+            return Next::Stop(ExitReason::Normal);
+        }
+        self.work.keep_idle_timer();
+        self.keeper().change(Change::ReadOnly);
+        Next::Nothing
     }
 
     /// Takes the message of a timer, or the result of a task.
@@ -191,6 +301,9 @@ impl<'a> Intake<'a> {
         {
             return next;
         }
+        if let Some(request) = posted.downcast_ref::<IdleEarly>() {
+            return self.take_early_idle(*request);
+        }
         let posted = match posted.downcast::<StreamItem>() {
             Ok(streamed) => return self.take_stream_item(streamed),
             Err(other) => other,
@@ -199,22 +312,26 @@ impl<'a> Intake<'a> {
             Ok(result) => return self.take_task_result(*result),
             Err(other) => other,
         };
-        match posted.downcast::<StopRequest>() {
+        let posted = match posted.downcast::<WaitRequest>() {
             Ok(request) => {
-                self.work.get_or_create().set_asked_to_stop();
-                self.stop(request.0)
+                self.work.get_or_create().expect_move(*request);
+                return self.pass();
             }
+            Err(other) => other,
+        };
+        match posted.downcast::<StopRequest>() {
+            Ok(request) => self.take_stop_request(*request),
             Err(other) => Next::Info(Info::Other(other), None),
         }
     }
 
     fn take_task_result(&mut self, result: TaskResult) -> Next {
         let work = self.work.get_or_create();
-        if !work.tasks.forget_result(result.task) {
+        let Some(origin) = work.tasks.forget_result(result.task) else {
             // The task is cancelled.
             return Next::Nothing;
-        }
-        work.note_own_message();
+        };
+        work.note_result(origin);
         let traced = result.trace.map(|trace| Traced::new(Step::Cast, trace));
         self.take_own_message(result.cast, traced)
     }
@@ -268,6 +385,9 @@ impl<'a> Intake<'a> {
             if inbound.protocol() == enveloped::PROTOCOL {
                 return self.decode_wrapped(*inbound);
             }
+            if inbound.protocol() == moving_timers::PROTOCOL && !inbound.is_call() {
+                return self.take_moved_timers(&inbound);
+            }
             return match handle_other_protocol(*inbound, self.pid) {
                 Some(reason) => self.stop(reason),
                 None => Next::Nothing,
@@ -302,6 +422,13 @@ impl<'a> Intake<'a> {
         }
     }
 
+    #[cold]
+    fn take_moved_timers(&self, timers: &Inbound) -> Next {
+        let work = self.work.activate(self.node, self.pid);
+        work.unpack_timers(self.node, self.pid, timers.payload(), self.cast_codec);
+        self.pass()
+    }
+
     /// Decodes a message with an id, `if_exists` or `until`, unless its receipt answers it.
     #[inline(never)]
     fn decode_wrapped(&mut self, inbound: Inbound) -> Next {
@@ -327,6 +454,8 @@ impl<'a> Intake<'a> {
         let unwrap = |call: Inbound| call.unwrapped(own, envelope.size());
         // Only a durable server accepts another protocol or an id.
         if envelope.protocol == COMMIT_WAIT {
+            // The caller repeats this wait after a move, so the move need not wait for it.
+            inbound.forget_receiver(self.node);
             wait_for_commit(unwrap(inbound), self.keeper());
             return Next::Nothing;
         }

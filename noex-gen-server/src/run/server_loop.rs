@@ -17,9 +17,10 @@ use noex_core::process::{
 };
 use noex_core::{ExitReason, LocalNode, NodeLocal, Panic, Pid, effects};
 use pin_project_lite::pin_project;
-use tokio::task::coop::consume_budget;
+use tokio::task::coop::poll_proceed;
 
 use crate::calls::enveloped;
+use crate::context::move_wait::QueuedItem;
 use crate::context::server_context::Deadline;
 use crate::durable::{is_durable, is_wake_up, serve_named};
 use crate::hosting::moving::State;
@@ -243,13 +244,17 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
     fn finish<P: Held<S>>(&mut self, mut state: Contained<P>, reason: ExitReason) -> ExitReason {
         if const { is_durable::<S>() } {
             self.cx.pending_work().announce_deletion();
-            if let Err(reason) = self.cx.save(P::state(&mut state), Flow::Continue) {
-                return self.fail(state, reason);
+            match self.cx.save(P::state(&mut state), Flow::Continue) {
+                Ok(Flow::Continue) => self.leave_timers(&reason),
+                // The state is deleted.
+                Ok(Flow::Stop(_)) => {}
+                Err(reason) => return self.fail(state, reason),
             }
         }
 
         let is_asked = self.cx.lazy_work().is_asked_to_stop();
-        if is_asked && const { S::STATE_CODEC.is_some() && !is_durable::<S>() } {
+        if const { S::STATE_CODEC.is_some() && !is_durable::<S>() } && is_asked {
+            self.leave_timers(&reason);
             let state = State::new(P::into_box(state.into_inner()));
             self.end(Cause::Asked, Some(&reason), Some(state));
             return reason;
@@ -275,18 +280,31 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
         reason
     }
 
+    /// Puts the timers into the mailbox, if that goes to the next process with the state.
+    fn leave_timers(&mut self, reason: &ExitReason) {
+        let work = self.cx.lazy_work();
+        if work.is_asked_to_stop()
+            && let Some(timers) =
+                work.get_or_create()
+                    .pack_timers(self.cx.node(), self.cx.pid(), reason)
+        {
+            self.inbox.leave_first(Incoming::Encoded(timers));
+        }
+    }
+
     /// Ends the server without `terminate`.
     #[cold]
     fn fail<P>(&mut self, state: Contained<P>, reason: ExitReason) -> ExitReason {
         // The exit reason is the first failure, even if the state's destructor panics too.
-        drop(state);
+        state.drop_failed();
         if const { is_durable::<S>() } {
             self.cx.fail_unstorable_call();
         }
         self.give_up(reason.into())
     }
 
-    /// Does the work that is due between two messages. Returns `true` if a continuation is queued.
+    /// Does the work that is due between two messages. Returns `true` if a continuation is queued,
+    /// or the server waits before a move.
     #[cold]
     fn do_pending_work(&mut self) -> bool {
         let node = self.cx.node();
@@ -301,7 +319,27 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
         if overload.is_behind() && overload.end_message() {
             self.cx.pending_work().set_pending();
         }
-        false
+        self.cx.pending_work().is_waiting_to_move()
+    }
+
+    /// Yields, because a server that calls `continue_with` in each `handle_continue` would block
+    /// other tasks, and could not be killed. Before a move, also waits until the next item of the
+    /// mailbox is one that the server may take.
+    fn poll_turn(&mut self, waker: &mut task::Context<'_>) -> Poll<()> {
+        let Poll::Ready(budget) = poll_proceed(waker) else {
+            return Poll::Pending;
+        };
+        if let Some(work) = self.cx.lazy_work().waiting_to_move() {
+            let is_urgent = self.inbox.gather(self.cx.process(), waker);
+            let item_at = |index| QueuedItem::of(self.inbox.peek(index));
+            match work.choose_item(self.cx.node(), self.cx.pid(), &item_at) {
+                Some(index) => self.inbox.prefer(index),
+                None if is_urgent => {}
+                None => return Poll::Pending,
+            }
+        }
+        budget.made_progress();
+        Poll::Ready(())
     }
 
     /// Makes a durable server wait while too many of its effects (such as replies and casts) have
@@ -360,9 +398,7 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook, P: Held<S>, H: Handlers<S>, E:
             }
             let continues = server.cx.lazy_work().is_pending() && server.do_pending_work();
             if continues {
-                // Yield: a server that calls `continue_with` in each `handle_continue` would block
-                // other tasks, and could not be killed.
-                consume_budget().await;
+                poll_fn(|waker| server.poll_turn(waker)).await;
                 if const { is_durable::<S>() } {
                     poll_fn(|waker| server.poll_room(waker)).await;
                 }

@@ -10,6 +10,7 @@ use noex_core::mailbox::Info;
 use noex_core::{LocalNode, Pid, effects};
 use tokio::sync::oneshot;
 
+use super::own_tasks::TaskKind;
 use crate::{Context, GenServer};
 
 /// Methods for consuming streams.
@@ -74,7 +75,7 @@ impl<S: GenServer> Context<S> {
     pub fn attach<T: Any + Send>(&self, stream: impl Stream<Item = T> + Send + 'static) -> Pid {
         let node = self.node().clone();
         let server = self.pid();
-        self.spawn(async move {
+        let task = self.spawn(async move {
             let mut stream = pin!(stream);
             let mut item_type = Some(type_name::<T>());
             let mut granted = StreamItem::request(&node, server, None, None);
@@ -84,7 +85,9 @@ impl<S: GenServer> Context<S> {
                 granted =
                     StreamItem::request(&node, server, Some(Box::new(item)), item_type.take());
             }
-        })
+        });
+        self.pending_work().tasks.set_kind(task, TaskKind::Attach);
+        task
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use noex_core::process::SpawnOptions;
-use noex_core::sorted::SortedSet;
+use noex_core::sorted::SortedMap;
 use noex_core::trace::in_task;
 use noex_core::{ExitReason, LocalNode, Pid, effects, explorer, report};
 use parking_lot::Mutex;
@@ -12,6 +12,7 @@ use tokio::sync::oneshot;
 
 use super::TaskOutput;
 use super::task_ref::stop_asked;
+use crate::context::origin::Origin;
 use crate::lifecycle::ending::{Activity, Cause};
 use crate::{Context, GenServer};
 
@@ -22,8 +23,9 @@ impl<S: GenServer> Context<S> {
     ///
     /// - **The task stops with the server**, even if the server stops normally or moves to another
     ///   node. The task's exit reason is then [`ExitReason::Shutdown`]. `work` is dropped before
-    ///   the server is considered to have exited, unless the server is killed. A task does not keep
-    ///   an idle entity running.
+    ///   the server is considered to have exited, unless the server is killed. A move first waits
+    ///   for the task for up to 2 s, unless the server's start has begun it in `#[continue_]`. The
+    ///   task does not keep an idle entity running.
     /// - **In a durable server, the task starts after the handler's changes are stored.** If they
     ///   are not stored, for example because the handler panics, `work` never runs.
     /// - **The server keeps running when the task exits**, even after a panic. To be notified, use
@@ -104,7 +106,9 @@ impl<S: GenServer> Context<S> {
             }
         });
         node.unlink(task.pid(), server);
-        self.active_work().tasks.add(node, task.pid());
+        let work = self.active_work();
+        let origin = work.begin_task(self.last_message());
+        work.tasks.add(node, task.pid(), origin);
 
         let begin = move || {
             // This only fails if the task has been ended.
@@ -122,19 +126,34 @@ pub(crate) struct OwnTasks(Mutex<State>);
 struct State {
     /// Among them are some that have ended. `None` after the server has ended, when the thread of a
     /// blocking server can still be in a handler.
-    pids: Option<Vec<Pid>>,
+    tasks: Option<Vec<OwnTask>>,
     /// The number of tasks whose work has not returned, even if they have ended.
     unfinished: Option<Arc<AtomicUsize>>,
     /// The tasks whose results the server still wants.
-    awaited: SortedSet<Pid>,
+    awaited: SortedMap<Pid, Origin>,
+}
+
+#[derive(Clone, Copy)]
+struct OwnTask {
+    pid: Pid,
+    origin: Origin,
+    kind: TaskKind,
+}
+
+/// The method that has started a task.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum TaskKind {
+    Spawn,
+    CastWhen,
+    Attach,
 }
 
 impl Default for OwnTasks {
     fn default() -> Self {
         Self(Mutex::new(State {
-            pids: Some(Vec::new()),
+            tasks: Some(Vec::new()),
             unfinished: None,
-            awaited: SortedSet::new(),
+            awaited: SortedMap::new(),
         }))
     }
 }
@@ -142,9 +161,9 @@ impl Default for OwnTasks {
 impl OwnTasks {
     /// Ends all tasks. None of them is polled again, and the end of `server` waits for them.
     pub(crate) fn end(&self, node: &LocalNode, server: Pid) {
-        let tasks = self.0.lock().pids.take();
+        let tasks = self.0.lock().tasks.take();
         if let Some(tasks) = tasks {
-            node.end_tasks_of(server, tasks);
+            node.end_tasks_of(server, tasks.iter().map(|task| task.pid).collect());
         }
     }
 
@@ -154,21 +173,60 @@ impl OwnTasks {
         // A lost fence ends a server and its tasks together, and a task can be the first to end.
         let has_lost_work = cause == Cause::Killed
             && (state.unfinished.as_ref()).is_some_and(|count| count.load(Ordering::Relaxed) > 0);
-        match state.pids.as_deref() {
+        match state.tasks.as_deref() {
             None | Some([]) => Activity::Idle,
             Some(_) if has_lost_work => Activity::Active,
-            Some(tasks) if tasks.iter().any(|task| node.is_alive(*task)) => Activity::Active,
+            Some(tasks) if tasks.iter().any(|task| node.is_alive(task.pid)) => Activity::Active,
             Some(_) => Activity::HadTasks,
         }
     }
 
-    pub(super) fn await_result(&self, task: Pid) {
-        self.0.lock().awaited.insert(task);
+    /// Sets the kind of the task that was just added.
+    pub(super) fn set_kind(&self, task: Pid, kind: TaskKind) {
+        let state = &mut *self.0.lock();
+        let mut tasks = state.tasks.iter_mut().flatten();
+        if let Some(own) = tasks.rfind(|own| own.pid == task) {
+            own.kind = kind;
+            if kind == TaskKind::CastWhen {
+                state.awaited.insert(task, own.origin);
+            }
+        }
     }
 
-    /// Stops waiting for the result of `task`. Returns `false` if that was not awaited.
-    pub(crate) fn forget_result(&self, task: Pid) -> bool {
+    /// Stops waiting for the result of `task`. Returns its origin, if the result was awaited.
+    pub(crate) fn forget_result(&self, task: Pid) -> Option<Origin> {
         self.0.lock().awaited.remove(&task)
+    }
+
+    /// Returns the tasks whose results are awaited, in order.
+    pub(crate) fn awaited(&self) -> Vec<Pid> {
+        self.0.lock().awaited.keys().copied().collect()
+    }
+
+    /// Returns the number of the results that are awaited for calls and casts.
+    pub(crate) fn count_requested_results(&self, node: &LocalNode) -> usize {
+        let state = self.0.lock();
+        let awaited = state.awaited.iter();
+        awaited
+            .filter(|(task, origin)| **origin == Origin::Request && node.is_alive(**task))
+            .count()
+    }
+
+    /// Returns the number of the tasks for which a move waits. A stream may never end. The next
+    /// process begins the tasks of the start again, so they only count if they are `included`.
+    pub(crate) fn count_open(&self, node: &LocalNode, included: &[Pid]) -> usize {
+        let state = self.0.lock();
+        let is_open = |task: &&OwnTask| {
+            let is_wanted = match task.kind {
+                TaskKind::Spawn => true,
+                TaskKind::CastWhen => state.awaited.contains_key(&task.pid),
+                TaskKind::Attach => false,
+            };
+            is_wanted
+                && (task.origin != Origin::Start || included.binary_search(&task.pid).is_ok())
+                && node.is_alive(task.pid)
+        };
+        state.tasks.iter().flatten().filter(is_open).count()
     }
 
     /// Counts a new task as unfinished, and returns the count.
@@ -178,18 +236,19 @@ impl OwnTasks {
         unfinished
     }
 
-    fn add(&self, node: &LocalNode, task: Pid) {
+    fn add(&self, node: &LocalNode, pid: Pid, origin: Origin) {
         let state = &mut *self.0.lock();
-        let Some(tasks) = &mut state.pids else {
-            return node.end_process(task, ExitReason::Shutdown);
+        let Some(tasks) = &mut state.tasks else {
+            return node.end_process(pid, ExitReason::Shutdown);
         };
         if tasks.len() == tasks.capacity() {
-            tasks.retain(|task| node.is_alive(*task));
-            state.awaited.retain(|task| node.is_alive(*task));
+            tasks.retain(|task| node.is_alive(task.pid));
+            state.awaited.retain(|task, _| node.is_alive(*task));
             // The next search for ended tasks comes after as many new ones as are running.
             tasks.reserve(tasks.len());
         }
-        tasks.push(task);
+        let kind = TaskKind::Spawn;
+        tasks.push(OwnTask { pid, origin, kind });
     }
 }
 

@@ -5,6 +5,7 @@ use noex_core::process::current_pid;
 use noex_core::{LocalNode, Pid, TraceContext};
 use tokio::sync::oneshot;
 
+use super::own_tasks::TaskKind;
 use crate::context::pending_work::Message;
 use crate::{Context, GenServer};
 
@@ -15,7 +16,8 @@ impl<S: GenServer> Context<S> {
     ///
     /// # Delivery
     /// As with [`cast_after`](Self::cast_after), the cast is accepted even if the mailbox is full,
-    /// and **is discarded if this process exits**.
+    /// and is discarded if this process exits. A move waits for it for up to 2 s. If the handler of a
+    /// call or a cast starts the task, it delays the idle stop of an entity by up to an hour.
     ///
     /// You can therefore build a loop by starting the next task from the cast's handler. The loop
     /// is never duplicated when the server restarts or moves to another node. In contrast, a cast
@@ -80,7 +82,7 @@ impl<S: GenServer> Context<S> {
             let cast = Message::cast::<S>(work.await);
             hand_over(&node, server, cast).await;
         });
-        self.pending_work().tasks.await_result(task);
+        self.pending_work().tasks.set_kind(task, TaskKind::CastWhen);
         task
     }
 }

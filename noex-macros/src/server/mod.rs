@@ -34,6 +34,7 @@ mod waiting_casts;
 pub(crate) mod connections;
 mod blocking;
 mod casts;
+mod discarded_timers;
 mod entity;
 mod jobs;
 mod job_names;

@@ -1,0 +1,288 @@
+//! `MoveWait`: a server that must move first lets its late replies and its tasks finish.
+//!
+//! Meanwhile, calls and casts stay in the mailbox and move with it, because they would begin more
+//! work that is cut off. The server only takes what can end the wait:
+//!
+//! | item | is taken |
+//! |---|---|
+//! | the result of a task | always |
+//! | a timer, or another info message | while a reply is owed |
+//! | a cast | while a reply is owed and no task is awaited, if it is the first message and has arrived after the request to stop |
+//!
+//! Such a cast usually comes from a task or a helper, and has the answer to a call.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use noex_core::call::{CallGuard, Inbound, OwedReplies};
+use noex_core::mailbox::{Incoming, Info};
+use noex_core::stop_budget::StopMark;
+use noex_core::{EventKind, ExitReason, LocalNode, Pid, TimerRef, report};
+use tokio::time::Instant;
+
+use super::pending_work::PendingWork;
+use crate::hosting::moving::{StopRequest, WaitRequest};
+use crate::task::TaskResult;
+use crate::{GenServer, Request};
+
+/// How long a server waits at most.
+const WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// Nothing tells a server that a reply was sent, so it checks after a delay that doubles.
+const CHECK_DELAY_MIN: Duration = Duration::from_millis(1);
+const CHECK_DELAY_MAX: Duration = Duration::from_millis(64);
+
+/// What a distributed child keeps for `terminate`, before its stopping node interrupts it.
+const TERMINATE_RESERVE: Duration = Duration::from_secs(2);
+
+/// The stop that follows a wait.
+#[derive(Debug)]
+pub(crate) struct DelayedStop {
+    pub(crate) reason: ExitReason,
+    /// Whether it was asked for with a [`StopRequest`].
+    pub(crate) leaves_state: bool,
+}
+
+pub(super) struct MoveWait {
+    stop: DelayedStop,
+    is_entity: bool,
+    until: Instant,
+    replies: OwedReplies,
+    /// The tasks whose results were awaited when the wait began.
+    first_tasks: Vec<Pid>,
+    check: TimerRef,
+    check_delay: Duration,
+}
+
+/// An item in the mailbox, independent of the type of the server.
+#[derive(Clone, Copy)]
+pub(crate) enum QueuedItem<'a> {
+    /// A call or a cast of this node. A cast has no guard.
+    Request(Option<CallGuard>),
+    Encoded(&'a Inbound),
+    Info(&'a Info),
+}
+
+impl<'a> QueuedItem<'a> {
+    pub(crate) fn of<S: GenServer>(item: Option<&'a Incoming<Request<S>>>) -> Option<Self> {
+        match item {
+            Some(Incoming::Message(request)) => Some(Self::Request(request.guard())),
+            Some(Incoming::Encoded(inbound)) => Some(Self::Encoded(inbound)),
+            Some(Incoming::Info(info)) => Some(Self::Info(info)),
+            None => None,
+        }
+    }
+}
+
+/// What a timer means for the wait.
+pub(crate) enum Checked {
+    OtherTimer,
+    Waiting,
+    Over(DelayedStop),
+}
+
+impl PendingWork {
+    /// Makes the next stop of a distributed child wait.
+    pub(crate) fn expect_move(&self, request: WaitRequest) {
+        self.state.lock().moving().wait_request = Some(request);
+    }
+
+    /// Returns the request from [`expect_move`](Self::expect_move), once.
+    pub(crate) fn take_wait_request(&self) -> Option<WaitRequest> {
+        self.state.lock().moving.as_mut()?.wait_request.take()
+    }
+
+    #[inline]
+    pub(crate) fn is_waiting_to_move(&self) -> bool {
+        self.is_waiting_to_move.load(Ordering::Relaxed)
+    }
+
+    /// Begins to wait. `replies` can include calls in the mailbox. Returns the `stop` if nothing is
+    /// open.
+    pub(crate) fn begin_wait(
+        &self,
+        node: &LocalNode,
+        owner: Pid,
+        stop: DelayedStop,
+        mut replies: OwedReplies,
+        limit: Option<Instant>,
+    ) -> Option<DelayedStop> {
+        let first_tasks = self.tasks.awaited();
+        if replies.count(node) == 0 && self.tasks.count_open(node, &first_tasks) == 0 {
+            return Some(stop);
+        }
+
+        let until = Instant::now() + WAIT_MAX;
+        self.state.lock().moving().wait = Some(MoveWait {
+            stop,
+            is_entity: node.key_of(owner).is_some(),
+            until: limit.map_or(until, |limit| limit.min(until)),
+            replies,
+            first_tasks,
+            check: node.start_timer(owner, CHECK_DELAY_MIN),
+            check_delay: CHECK_DELAY_MIN,
+        });
+        self.is_waiting_to_move.store(true, Ordering::Relaxed);
+        self.set_pending();
+        None
+    }
+
+    /// Returns the index of the item that a waiting server takes next, unless it has to sleep.
+    pub(crate) fn choose_item<'a>(
+        &self,
+        node: &LocalNode,
+        owner: Pid,
+        item_at: &dyn Fn(usize) -> Option<QueuedItem<'a>>,
+    ) -> Option<usize> {
+        let mut state = self.state.lock();
+        if !state.continuations.is_empty() {
+            return Some(0);
+        }
+        let wait = state.moving().wait.as_mut().expect("the server waits");
+        let mailbox = wait.look_through(item_at);
+        let owes_replies = wait.replies.count(node) > 0;
+        let has_tasks = self.tasks.count_open(node, &wait.first_tasks) > 0;
+        if wait.is_overdue(node) || !(owes_replies || has_tasks) {
+            node.post_urgent(owner, Info::Timer(wait.check));
+            return Some(0);
+        }
+
+        if !owes_replies {
+            return mailbox.own;
+        }
+        if !has_tasks && !mailbox.has_backlog && mailbox.first_is_cast {
+            // A `Down` must not overtake the last cast of its process.
+            return mailbox.info.into_iter().chain(mailbox.first).min();
+        }
+        mailbox.info
+    }
+
+    /// Checks whether the wait is over, if `timer` is the one that asks for that.
+    pub(crate) fn check_wait(&self, node: &LocalNode, owner: Pid, timer: TimerRef) -> Checked {
+        let mut state = self.state.lock();
+        let wait = state.moving().wait.as_mut().expect("the server waits");
+        if timer != wait.check {
+            return Checked::OtherTimer;
+        }
+        node.cancel_timer(owner, timer);
+
+        let open = wait.replies.count(node) + self.tasks.count_open(node, &wait.first_tasks);
+        if open == 0 || wait.is_overdue(node) {
+            drop(state);
+            return Checked::Over(self.end_wait(node, owner));
+        }
+        wait.check_delay = CHECK_DELAY_MAX.min(wait.check_delay * 2);
+        let left = wait.until.saturating_duration_since(Instant::now());
+        wait.check = node.start_timer(owner, wait.check_delay.min(left));
+        Checked::Waiting
+    }
+
+    /// Returns `true` if the wait has begun with an [`Info::Stop`] that has this `reason`.
+    pub(crate) fn delays_stop(&self, reason: &ExitReason) -> bool {
+        let mut state = self.state.lock();
+        let wait = state.moving().wait.as_ref();
+        wait.is_some_and(|wait| !wait.stop.leaves_state && wait.stop.reason == *reason)
+    }
+
+    /// Ends the wait, and logs what is cut off.
+    pub(crate) fn end_wait(&self, node: &LocalNode, pid: Pid) -> DelayedStop {
+        let wait = self.state.lock().moving().wait.take();
+        let mut wait = wait.expect("the server waits");
+        self.is_waiting_to_move.store(false, Ordering::Relaxed);
+
+        let server = noex_core::process::current_server();
+        let key = node.key_of(pid);
+        let count = wait.replies.count(node);
+        if count > 0 {
+            report!(
+                warn, node, EventKind::SlowEnd, server?, %pid, ?key, count,
+                "server must leave its node, and still owes late replies: their calls fail, unless \
+                 another process sends the replies"
+            );
+        }
+        // The next process begins the tasks of the start again.
+        let count = self.tasks.count_open(node, &[]);
+        if count > 0 {
+            report!(
+                warn, node, EventKind::SlowEnd, server?, %pid, ?key, count,
+                "server must leave its node, and its tasks have not finished: cancelling them; use \
+                 a job for work that must survive a move"
+            );
+        }
+        wait.stop
+    }
+}
+
+/// The indexes of the first items of each kind in a mailbox.
+#[derive(Default)]
+struct Firsts {
+    /// The check of the wait, or the result of a task.
+    own: Option<usize>,
+    /// Any info message, except for a request to stop.
+    info: Option<usize>,
+    /// A call or a cast.
+    first: Option<usize>,
+    first_is_cast: bool,
+    /// Whether a request to stop is queued, so that an urgent one has overtaken the messages.
+    has_backlog: bool,
+}
+
+impl MoveWait {
+    /// Looks at all items of the mailbox. Its calls are not owed, because they move.
+    fn look_through<'a>(&mut self, item_at: &dyn Fn(usize) -> Option<QueuedItem<'a>>) -> Firsts {
+        let mut firsts = Firsts::default();
+        for index in 0.. {
+            let is_cast = match item_at(index) {
+                None => break,
+                Some(QueuedItem::Request(None)) => true,
+                Some(QueuedItem::Request(Some(call))) => {
+                    self.replies.forget_local(call);
+                    false
+                }
+                Some(QueuedItem::Encoded(inbound)) => {
+                    self.replies.forget_encoded(inbound);
+                    !inbound.is_call()
+                }
+                Some(QueuedItem::Info(info)) => {
+                    self.note_info(&mut firsts, index, info);
+                    continue;
+                }
+            };
+            if firsts.first.is_none() {
+                firsts.first = Some(index);
+                firsts.first_is_cast = is_cast;
+            }
+        }
+        firsts
+    }
+
+    fn note_info(&self, firsts: &mut Firsts, index: usize, info: &Info) {
+        let (is_stop, is_own) = match info {
+            Info::Stop(_) => (true, false),
+            Info::Other(value) => (value.is::<StopRequest>(), value.is::<TaskResult>()),
+            Info::Timer(timer) => (false, *timer == self.check),
+            _ => (false, false),
+        };
+        if is_stop {
+            firsts.has_backlog = true;
+            return;
+        }
+        firsts.info.get_or_insert(index);
+        if is_own {
+            firsts.own.get_or_insert(index);
+        }
+    }
+
+    /// A stopping node kills the servers that are late, so the wait ends well before that.
+    fn is_overdue(&self, node: &LocalNode) -> bool {
+        let now = Instant::now();
+        let is_node_late = if self.is_entity {
+            node.stop_time(StopMark::Handover)
+                .is_some_and(|at| now >= at)
+        } else {
+            node.stop_time(StopMark::Interrupt)
+                .is_some_and(|at| now + TERMINATE_RESERVE >= at)
+        };
+        now >= self.until || is_node_late
+    }
+}

@@ -1,0 +1,250 @@
+//! How the timers of `cast_after` move with a state: as the first cast in its mailbox.
+//!
+//! | a timer stays behind if | because |
+//! |---|---|
+//! | the program has kept its `TimerRef`, or may have | the next process could not cancel it |
+//! | the next process begins any work before its first message, or has clients | that work may set the timer again |
+//! | a condition in the next process sets an equal timer | the condition may be a skipped field that says whether the timer runs |
+//!
+//! The cast has a protocol of its own, which a node of an older release drops.
+
+use std::any::Any;
+use std::time::Duration;
+
+use bytes::Bytes;
+use noex_core::call::Inbound;
+use noex_core::codec::{self, Payload};
+use noex_core::flow::Order;
+use noex_core::process::{Contained, current_server};
+use noex_core::{Encoded, EventKind, ExitReason, LocalNode, Pid, TimerRef, report};
+use serde::{Deserialize, Serialize};
+
+use super::origin::Origin;
+use super::pending_work::{Entry, Message, Once, PendingWork};
+use crate::GenServer;
+use crate::run::request::protocol_id;
+use crate::versions::contained;
+
+pub(crate) const PROTOCOL: u64 = protocol_id("noex.timers");
+
+/// The size of all casts that move with one state.
+const SIZE_MAX: usize = 1 << 20;
+
+/// What each timer counts for, besides its cast.
+const TIMER_SIZE: usize = 64;
+
+/// Encodes and decodes the casts of one type of server.
+#[derive(Debug)]
+pub(crate) struct CastCodec {
+    encode: fn(&dyn Any) -> Option<Bytes>,
+    decode: fn(&[u8]) -> Option<Message>,
+}
+
+impl CastCodec {
+    /// Returns `None` if the state of an `S` can't move. Call it in a `const` block.
+    pub(crate) const fn of<S: GenServer>() -> Option<&'static Self> {
+        if S::STATE_CODEC.is_none() {
+            return None;
+        }
+        Some(&Self {
+            encode: encode_cast::<S>,
+            decode: decode_cast::<S>,
+        })
+    }
+
+    fn encode(&self, message: &Message) -> Option<Bytes> {
+        let Message::Cast(cast) = message else {
+            return None;
+        };
+        contained(|| (self.encode)(&**cast)).ok()?
+    }
+}
+
+fn encode_cast<S: GenServer>(cast: &dyn Any) -> Option<Bytes> {
+    match cast.downcast_ref::<Option<S::Cast>>() {
+        Some(Some(cast)) => codec::encode_state_within(cast, SIZE_MAX).ok(),
+        Some(None) | None => None,
+    }
+}
+
+fn decode_cast<S: GenServer>(data: &[u8]) -> Option<Message> {
+    match codec::decode_state(data) {
+        Ok(cast) => Some(Message::cast::<S>(cast)),
+        Err(_counted_as_dropped) => None,
+    }
+}
+
+/// The payload of the cast.
+#[derive(Serialize, Deserialize)]
+struct MovingTimers {
+    /// In the order in which they are due.
+    timers: Vec<MovingTimer>,
+    /// The number of all plain timers of the previous process.
+    pending: usize,
+}
+
+#[derive(Serialize, Deserialize)]
+struct MovingTimer {
+    /// The time that is left. The clocks of two nodes can differ, so this is not a deadline.
+    left: Duration,
+    cast: Bytes,
+    delays_idle_stop: bool,
+}
+
+impl PendingWork {
+    /// Records that the program has dropped the reference to a new `timer`, which can therefore move.
+    pub(super) fn discard_timer(
+        &self,
+        node: &LocalNode,
+        owner: Pid,
+        timer: TimerRef,
+        codec: &'static CastCodec,
+        is_conditional: bool,
+    ) {
+        let mut guard = self.state.lock();
+        let state = &mut *guard;
+        let Some(Entry::Once(once)) = state.timers.get_mut(&timer).map(|entry| &mut **entry) else {
+            return;
+        };
+        once.codec = Some(codec);
+        let Some(moving) = &mut state.moving else {
+            return;
+        };
+
+        if state.origins.follows_move {
+            if let Some(cast) = codec.encode(&once.message) {
+                moving.replaceable.insert(timer, cast);
+            }
+        } else if is_conditional
+            && !moving.replaceable.is_empty()
+            && let Some(cast) = codec.encode(&once.message)
+            && let Some((&moved, _)) = moving.replaceable.iter().find(|(_, old)| **old == cast)
+        {
+            drop(guard);
+            self.forget(moved);
+            node.cancel_timer(owner, moved);
+            let server = current_server();
+            report!(
+                warn, node, EventKind::CastsUnhandled, server?, pid = %owner, dropped = 1_usize,
+                "server has set a timer that equals one from before its move: cancelling the older \
+                 one, so that it does not tick twice"
+            );
+        }
+    }
+
+    /// Returns the cast for the next process of a server that has stopped for this `reason`.
+    pub(crate) fn pack_timers(
+        &self,
+        node: &LocalNode,
+        owner: Pid,
+        reason: &ExitReason,
+    ) -> Option<Box<Inbound>> {
+        let entries = std::mem::take(&mut self.state.lock().timers);
+        let is_move = *reason == ExitReason::Moved;
+        if entries
+            .values()
+            .all(|entry| entry.origin() == Origin::Start)
+            || (!is_move && node.peers().is_empty())
+        {
+            return None;
+        }
+
+        let mut timers = Vec::new();
+        let mut size = 0;
+        for (timer, entry) in &entries {
+            if let Entry::Once(once) = &**entry
+                && once.origin != Origin::Start
+                && let Some(codec) = once.codec
+                && let Some(cast) = codec.encode(&once.message)
+                && size + TIMER_SIZE + cast.len() <= SIZE_MAX
+            {
+                size += TIMER_SIZE + cast.len();
+                timers.push(MovingTimer {
+                    // A timer that is not running has expired, and waits in the mailbox.
+                    left: node.read_timer(owner, *timer).unwrap_or_default(),
+                    cast,
+                    delays_idle_stop: once.origin == Origin::Request,
+                });
+            }
+        }
+        if timers.is_empty() && !is_move {
+            // The whole cluster may be stopping, and would report the cast as lost.
+            return None;
+        }
+        noex_core::sorted::sort_by_key(&mut timers, |timer| timer.left);
+
+        let pending = entries.len();
+        let payload = codec::encode_value(&MovingTimers { timers, pending });
+        let payload = payload.expect("plain data can be encoded");
+        let mut flow = Encoded::new(None, PROTOCOL, None, Vec::new(), Payload::EMPTY).flow;
+        flow.order = Order::ToMovable;
+        flow.is_accepted = true;
+        Some(Inbound::cast(None, PROTOCOL, flow, &payload))
+    }
+
+    /// Starts the timers in the result of [`pack_timers`](Self::pack_timers), and logs those that
+    /// are lost.
+    pub(crate) fn unpack_timers(
+        &self,
+        node: &LocalNode,
+        pid: Pid,
+        payload: &[u8],
+        codec: Option<&'static CastCodec>,
+    ) {
+        let Ok(MovingTimers { timers, pending }) = codec::decode_value(payload) else {
+            return report_dropped(node, pid, 1);
+        };
+        let may_set_timers =
+            self.state.lock().origins.has_start_work || self.clients.get().is_some();
+        if let Some(codec) = codec
+            && !may_set_timers
+        {
+            for timer in timers {
+                self.continue_timer(node, pid, timer, codec);
+            }
+        }
+
+        // A server that has as many timers as before has set them again.
+        let dropped = pending.saturating_sub(self.state.lock().timers.len());
+        if dropped > 0 {
+            report_dropped(node, pid, dropped);
+        }
+    }
+
+    fn continue_timer(
+        &self,
+        node: &LocalNode,
+        owner: Pid,
+        moved: MovingTimer,
+        codec: &'static CastCodec,
+    ) {
+        let Ok(Some(message)) = contained(|| (codec.decode)(&moved.cast)) else {
+            return;
+        };
+        let origin = if moved.delays_idle_stop {
+            Origin::Request
+        } else {
+            Origin::Other
+        };
+        let entry = Entry::Once(Once {
+            message,
+            trace: None,
+            origin,
+            codec: Some(codec),
+        });
+        let mut state = self.state.lock();
+        let timer = node.start_timer(owner, moved.left);
+        state.timers.insert(timer, Contained::new(entry));
+        state.moving().replaceable.insert(timer, moved.cast);
+    }
+}
+
+fn report_dropped(node: &LocalNode, pid: Pid, dropped: usize) {
+    let server = current_server();
+    let key = node.key_of(pid);
+    report!(
+        warn, node, EventKind::CastsUnhandled, server?, %pid, ?key, dropped,
+        "server has moved without some of its plain timers: they will not fire; keep their \
+         deadlines in the state, and set them again in #[continue_]"
+    );
+}
