@@ -42,7 +42,7 @@ pub use host::{
     DistributedChildInfo, DistributedSupervisor, DistributedSupervisorArgs,
     DistributedSupervisorCall, DistributedSupervisorClient, HostMessage, StateChunk, finish_steps,
     hand_over_by, hand_over_children, holdings, interrupt_starts, lacks_ordinary_nodes,
-    last_share_of, set_share, share_of,
+    last_share_of, set_share, share_of, wait_for_steps,
 };
 #[doc(hidden)]
 pub use key_slot::slot_holder;

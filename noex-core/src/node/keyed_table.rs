@@ -40,11 +40,10 @@ pub trait EntityTable: Any + Send + Sync {
     fn session_lost(&self, node: &LocalNode, peer: Creation);
 
     /// Passes everything that the table still has to other nodes, and waits until they have stopped
-    /// sending to this one. Processes that are still busy at `kill_at` are killed. From the second
-    /// call on, the table takes no new messages.
+    /// sending to this one. Processes that are still busy at `StopMark::Entities` are killed. From
+    /// the second call on, the table takes no new messages.
     #[doc(hidden)]
-    fn close(&self, node: &LocalNode, kill_at: Instant)
-    -> Pin<Box<dyn Future<Output = ()> + Send>>;
+    fn close(&self, node: &LocalNode) -> Pin<Box<dyn Future<Output = ()> + Send>>;
 
     /// Drops and logs everything that the table still has, because the node ends.
     #[doc(hidden)]

@@ -1,6 +1,6 @@
 //! `Kept`: the states and casts of children that have no host, because their last one has stopped.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -26,6 +26,8 @@ pub(super) struct Kept {
     rounds: AtomicU64,
     /// Locked during a round, so that the children that start meanwhile share the next one.
     last_round: tokio::sync::Mutex<FinishedRound>,
+    /// Whether a time limit has stopped a child of this node before the end of its mailbox.
+    is_cut_short: AtomicBool,
 }
 
 /// The result of asking all members for their parcels.
@@ -119,7 +121,16 @@ impl Kept {
     }
 
     pub(super) fn abandon(&self, node: &LocalNode) {
-        report_dropped(node, std::mem::take(&mut *self.parcels.lock()).len());
+        let count = std::mem::take(&mut *self.parcels.lock()).len();
+        report_dropped(node, count);
+        if count > 0 && self.is_cut_short.load(Ordering::Relaxed) {
+            node.count_overdue_kills(1);
+        }
+    }
+
+    /// Records that a child has run out of time. The stop has failed unless a node takes its parcel.
+    pub(super) fn note_cut_short(&self) {
+        self.is_cut_short.store(true, Ordering::Relaxed);
     }
 }
 

@@ -1,33 +1,46 @@
 //! How a host stops its children. `Stopping` does so in a way that lets their mailboxes and states move.
 
 use std::future::pending;
+use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::log::Escaped;
 use noex_core::mailbox::Info;
-use noex_core::stop_budget::{CHILD_BACKLOG_MAX, child_backlog, child_backlog_on_last_host};
+use noex_core::stop_budget::{CHILD_BACKLOG_MAX, StopMark, child_backlog};
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, Signal, Target, report, task};
-use noex_gen_server::moving::stop_request;
+use noex_durable::Urgency;
+use noex_gen_server::moving::{stop_request, wait_request};
 use noex_supervisor::Shutdown;
 use noex_supervisor::parts::{PlacedSpec, stop_child_with, stop_children};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::child_servers::Children;
 use super::kept::report_dropped;
-use crate::host::Done;
+use super::residents::has_other_host;
+use super::table::kept_on;
+use crate::host::{Done, Servers};
 use crate::named_children::NamedChildren;
 use crate::plan::ItemId;
 
 /// How long a movable child works off its mailbox before it moves. The rest moves with it.
 const BACKLOG_MOVABLE: Duration = Duration::from_millis(100);
 
+/// How long any other child does so, unless it has a time limit of its own. Calls wait meanwhile.
+const BACKLOG_DEFAULT: Duration = Duration::from_millis(2_500);
+
 /// How long the workers below a child do so, together. It is short, because calls to a worker that
 /// has stopped wait for all others.
 const BACKLOG_NESTED: Duration = Duration::from_secs(1);
 
-/// The same on the last host, where the rest is lost if the whole cluster stops.
-const BACKLOG_NESTED_ON_LAST_HOST: Duration = Duration::from_millis(2_500);
+/// The least time that a child has for its mailbox when its host ends, however late that is.
+const BACKLOG_LATE: Duration = Duration::from_secs(2);
+
+/// The time that a child on the last host keeps for its last handler and for `terminate`.
+const LAST_HANDLER_TIME: Duration = Duration::from_secs(1);
+
+/// How often a child on the last host checks whether another host has appeared.
+const HOST_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Children {
     pub(super) fn stop_for_move(&mut self, item: &ItemId, pid: Pid) {
@@ -41,29 +54,18 @@ impl Children {
         }
         if let Some(local) = &child.local {
             local.subtree.leave(Some(BACKLOG_NESTED));
-            if local.subtree.is_setting_out() {
-                noex_core::info!(
-                    item = %Escaped(item),
-                    "tree tries other nodes because a worker is down: each move restarts its other \
-                     workers, which lose their state; `ignore_nested_workers` prevents these moves"
-                );
-            }
-            if let Some(name) = local.subtree.plain_name() {
-                noex_core::info!(
-                    item = %Escaped(item), name = %Escaped(&name),
-                    "tree moves without the names and mailboxes of its workers: messages to them can \
-                     fail or be dropped; add `keep_global_names` to its supervisor"
-                );
-            }
         }
-        let stopping = Stopping::new(&child.spec, Next::Host);
+        let stopping = self.stopping(&child.spec, pid, Next::Host);
         if let Some(child) = self.children.get_mut(item)
             && child.spec.movable().is_some()
         {
             child.local().named_children = NamedChildren::of(&self.node, pid);
         }
-        self.tasks
-            .spawn(stopping.run(self.node.clone(), self.host, pid));
+        if self.workers.is_some() && stopping.is_node_stopping && stopping.has_other_host() {
+            // The attempts stay until their steps have finished, and the worker moves without them.
+            self.vacate(item, Urgency::Leave, None);
+        }
+        self.tasks.spawn(stopping.run());
     }
 
     pub(super) fn evict(&mut self, item: &ItemId, pid: Pid, winner: Pid) {
@@ -85,12 +87,16 @@ impl Children {
     }
 
     pub(super) fn kill(&mut self, item: &ItemId, pid: Pid) {
+        if self.workers.is_some() {
+            // A worker ends by itself now, after it has stored that its attempts were interrupted.
+            return;
+        }
         report!(
             warn, self.node, EventKind::ChildFailed, %item, %pid,
             "child did not stop in time: killing it; it loses its current message and a \
              state that is not stored"
         );
-        self.node.count_overdue_kills(1);
+        self.node.count_overdue_kill(pid);
         self.node.end_process(pid, ExitReason::Killed);
         self.kill_workers(item);
     }
@@ -102,6 +108,7 @@ impl Children {
             // The rest of the time is needed for the move itself.
             std::mem::take(&mut local.named_children).give_up();
             for pid in local.subtree.processes(&self.node) {
+                self.node.count_overdue_kill(pid);
                 self.node.end_process(pid, ExitReason::Killed);
             }
         }
@@ -109,111 +116,209 @@ impl Children {
 
     /// Stops all running children, because the host ends.
     pub(super) fn stop_servers(&self) -> Done {
-        let locals = self
-            .children
-            .values()
-            .filter_map(|child| child.local.as_ref());
-        if self.may_have_caretaker() {
-            for local in locals {
-                local.subtree.leave(Some(BACKLOG_NESTED_ON_LAST_HOST));
-            }
-            let stop = |(pid, item): (&Pid, _)| -> Done {
-                let stopping = Stopping::new(&self.children[item].spec, Next::Caretaker);
-                let stopping = stopping.run(self.node.clone(), self.host, *pid);
-                Box::pin(task::within(&self.node, stopping))
-            };
-            let stops: JoinSet<()> = self.items_by_pid.iter().map(stop).collect();
-            return Box::pin(async { drop(stops.join_all().await) });
+        if !self.node.is_draining() {
+            let running = self
+                .items_by_pid
+                .iter()
+                .map(|(pid, item)| (*pid, self.children[item].spec.shutdown()))
+                .collect();
+            let node = self.node.clone();
+            let host = self.host;
+            return Box::pin(async move { stop_children(&node, host, running).await });
         }
 
-        if self.node.is_draining() {
-            for local in locals {
-                local.subtree.leave(None);
+        let (next, nested_backlog) = if self.may_have_caretaker() {
+            let left = backlog_end(&self.node).duration_since(Instant::now());
+            (Next::Caretaker, Some(left.max(BACKLOG_LATE)))
+        } else {
+            self.report_unstored_states();
+            (Next::Nowhere, None)
+        };
+        for child in self.children.values() {
+            if let Some(local) = &child.local {
+                local.subtree.leave(nested_backlog);
             }
-            let has_unstored_state = |item: &&ItemId| {
-                self.children[*item]
-                    .spec
-                    .movable()
-                    .is_some_and(|movable| movable.format.is_none())
-            };
-            let dropped = self.items_by_pid.values().filter(has_unstored_state);
-            report_dropped(&self.node, dropped.count());
         }
 
-        let running = self
-            .items_by_pid
-            .iter()
-            .map(|(pid, item)| (*pid, self.children[item].spec.shutdown()))
-            .collect();
-        let node = self.node.clone();
-        let host = self.host;
-        Box::pin(async move { stop_children(&node, host, running).await })
+        let stop = |(pid, item): (&Pid, _)| -> Done {
+            let stopping = self.stopping(&self.children[item].spec, *pid, next);
+            Box::pin(task::within(&self.node, stopping.run()))
+        };
+        let stops: JoinSet<()> = self.items_by_pid.iter().map(stop).collect();
+        Box::pin(async { drop(stops.join_all().await) })
+    }
+
+    fn report_unstored_states(&self) {
+        let has_unstored_state = |item: &&ItemId| {
+            self.children[*item]
+                .spec
+                .movable()
+                .is_some_and(|movable| movable.format.is_none())
+        };
+        let dropped = self.items_by_pid.values().filter(has_unstored_state);
+        report_dropped(&self.node, dropped.count());
+    }
+
+    fn stopping(&self, spec: &PlacedSpec, pid: Pid, next: Next) -> Stopping {
+        let item = self.items_by_pid.get(&pid);
+        let local = item.and_then(|item| self.children[item].local.as_ref());
+        Stopping {
+            node: self.node.clone(),
+            host: self.host,
+            supervisor: Arc::clone(&self.supervisor),
+            pid,
+            next,
+            is_server: local.is_some_and(|local| local.seat.lock().pid == Some(pid)),
+            is_movable: spec.movable().is_some(),
+            is_node_stopping: self.node.stop_time(StopMark::Interrupt).is_some(),
+            shutdown: spec.shutdown(),
+        }
     }
 }
 
 /// Where a child goes.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Next {
     Host,
     /// There is no other host. If the whole cluster stops, there is no caretaker either.
     Caretaker,
+    /// There is no other node.
+    Nowhere,
 }
 
-/// The limits for stopping a child.
+/// The stop of one child.
 struct Stopping {
-    /// The exit reason of a child that leaves its state behind.
-    with_state: Option<ExitReason>,
-    /// After this time, the child stops after its current handler.
-    backlog: Duration,
+    node: LocalNode,
+    host: Pid,
+    supervisor: Arc<str>,
+    pid: Pid,
+    next: Next,
+    /// Whether the process runs the loop of a server. Any other would not know a `wait_request`.
+    is_server: bool,
+    is_movable: bool,
+    is_node_stopping: bool,
     shutdown: Shutdown,
 }
 
 impl Stopping {
-    fn new(spec: &PlacedSpec, next: Next) -> Self {
-        let shutdown = spec.shutdown();
-        let is_movable = spec.movable().is_some();
-        let (shutdown, backlog) = match (next, shutdown) {
-            (Next::Host, _) if is_movable => (Shutdown::Unlimited, BACKLOG_MOVABLE),
-            (Next::Caretaker, Shutdown::After(limit)) => {
-                (shutdown, child_backlog_on_last_host(limit))
-            }
-            (_, Shutdown::After(limit)) => (shutdown, child_backlog(limit)),
-            _ => (shutdown, CHILD_BACKLOG_MAX),
-        };
-        let reason = match next {
-            Next::Host => ExitReason::Moved,
-            Next::Caretaker => ExitReason::Shutdown,
-        };
-        Self {
-            with_state: if is_movable { Some(reason) } else { None },
-            backlog,
-            shutdown,
-        }
-    }
-
-    /// Stops the child `pid` of `host`, and waits until it has ended.
-    async fn run(self, node: LocalNode, host: Pid, pid: Pid) {
-        let with_state = || self.with_state.clone().map(stop_request);
+    /// Stops the child, and waits until it has ended.
+    async fn run(self) {
+        let Self {
+            node, host, pid, ..
+        } = &self;
         let request = || {
-            if let Some(request) = with_state() {
-                node.post(pid, request);
+            if self.is_server && self.next != Next::Nowhere {
+                node.post_urgent(*pid, wait_request(self.wait_limit()));
+            }
+            if let Some(request) = self.request_with_state() {
+                node.post(*pid, request);
                 return Ok(());
             }
             let reason = ExitReason::Shutdown;
-            node.send(&Target::Process(pid), Signal::Stop { reason })
+            node.send(&Target::Process(*pid), Signal::Stop { reason })
         };
         let urge = async {
-            sleep(self.backlog).await;
-            node.post_urgent(
-                pid,
-                with_state().unwrap_or(Info::Stop(ExitReason::Shutdown)),
-            );
+            self.until_backlog_is_over().await;
+            let request = self.request_with_state();
+            node.post_urgent(*pid, request.unwrap_or(Info::Stop(ExitReason::Shutdown)));
             pending::<()>().await;
         };
         tokio::select! {
             biased;
-            () = stop_child_with(&node, host, pid, self.shutdown, request) => {}
+            () = stop_child_with(node, *host, *pid, self.own_limit(), request) => {}
             () = urge => {}
+            () = self.until_out_of_time() => {
+                let overdue = Shutdown::After(Duration::ZERO);
+                stop_child_with(node, *host, *pid, overdue, || Ok(())).await;
+            }
         }
+    }
+
+    /// Returns the request to stop, if the child leaves its state behind.
+    fn request_with_state(&self) -> Option<Info> {
+        match self.next {
+            Next::Host if self.is_movable => Some(stop_request(ExitReason::Moved)),
+            Next::Caretaker if self.is_movable => Some(stop_request(ExitReason::Shutdown)),
+            Next::Host | Next::Caretaker | Next::Nowhere => None,
+        }
+    }
+
+    /// Returns when the wait for late replies and tasks must end, so that it does not use up the
+    /// child's own time limit.
+    fn wait_limit(&self) -> Option<Instant> {
+        match self.own_limit() {
+            Shutdown::After(limit) => Instant::now().checked_add(limit / 2),
+            Shutdown::WhileProgressing | Shutdown::Unlimited | Shutdown::Kill => None,
+        }
+    }
+
+    /// Returns the limit that applies besides the deadline of the node.
+    fn own_limit(&self) -> Shutdown {
+        let takes_state_along = self.is_movable && self.next == Next::Host;
+        match self.shutdown {
+            Shutdown::After(_) if self.is_node_stopping => self.shutdown,
+            _ if takes_state_along => Shutdown::Unlimited,
+            Shutdown::WhileProgressing if self.is_node_stopping => Shutdown::Unlimited,
+            other => other,
+        }
+    }
+
+    /// Waits until the child must stop after its current handler, and leave the rest of its mailbox.
+    async fn until_backlog_is_over(&self) {
+        let began = Instant::now();
+        let backlog = match (self.next, self.shutdown) {
+            (Next::Nowhere, _) => return pending().await,
+            (Next::Host, _) if self.is_movable => BACKLOG_MOVABLE,
+            (_, Shutdown::After(limit)) => child_backlog(limit),
+            (Next::Host, Shutdown::Unlimited) => CHILD_BACKLOG_MAX,
+            (Next::Host, Shutdown::WhileProgressing | Shutdown::Kill) => BACKLOG_DEFAULT,
+            (Next::Caretaker, _) => BACKLOG_LATE,
+        };
+        sleep(backlog).await;
+
+        // Without another host, the rest is lost if the whole cluster stops. The next host may also
+        // have begun to stop since it was chosen.
+        while self.is_node_stopping && !self.has_other_host() {
+            let mut end = backlog_end(&self.node);
+            if let Shutdown::After(limit) = self.shutdown
+                && let Some(own_end) = began.checked_add(limit / 5 * 4)
+            {
+                end = end.min(own_end);
+            }
+            if Instant::now() >= end {
+                return self.note_if_cut_short();
+            }
+            sleep_until(end.min(Instant::now() + HOST_CHECK_INTERVAL)).await;
+        }
+    }
+
+    fn note_if_cut_short(&self) {
+        // One of the waiting messages is the request to stop.
+        let summary = self.node.process_summary(self.pid);
+        if summary.is_some_and(|summary| summary.mailbox.len > 1) {
+            kept_on(&self.node).note_cut_short();
+        }
+    }
+
+    /// Waits until the older servers need the rest of the node's time. During the handover, the
+    /// host kills its busy children instead.
+    async fn until_out_of_time(&self) {
+        if self.next == Next::Host || self.shutdown != Shutdown::WhileProgressing {
+            return pending().await;
+        }
+        sleep(BACKLOG_LATE + LAST_HANDLER_TIME).await;
+        self.node.until_stop_time(StopMark::Interrupt).await;
+    }
+
+    fn has_other_host(&self) -> bool {
+        has_other_host(&self.node, self.host, &self.supervisor)
+    }
+}
+
+/// Returns until when the children on the last host can work off their mailboxes, as of now.
+fn backlog_end(node: &LocalNode) -> Instant {
+    match node.stop_time(StopMark::Interrupt) {
+        Some(time) => time - LAST_HANDLER_TIME,
+        None => Instant::now(),
     }
 }

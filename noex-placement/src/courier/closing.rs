@@ -7,11 +7,12 @@
 use std::future::pending;
 use std::pin::Pin;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use noex_core::stop_budget::StopMark;
 use noex_core::{Creation, EventKind, LocalNode, report, task};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, sleep_until};
+use tokio::time::sleep;
 
 use super::item_route::ItemRoute;
 use super::{Answer, Contact, Courier, Key, Left, Request, SLOTS};
@@ -76,11 +77,7 @@ impl Courier {
         }
     }
 
-    pub(super) fn close(
-        &self,
-        node: &LocalNode,
-        kill_at: Instant,
-    ) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+    pub(super) fn close(&self, node: &LocalNode) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         let this = self.to_arc();
         let node = node.clone();
         Box::pin(async move {
@@ -90,7 +87,7 @@ impl Courier {
 
             loop {
                 let kill = async {
-                    sleep_until(kill_at.into()).await;
+                    node.until_stop_time(StopMark::Entities).await;
                     this.seats.kill(&node);
                     pending::<()>().await;
                 };

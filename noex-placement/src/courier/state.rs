@@ -3,7 +3,6 @@
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::Instant;
 
 use noex_core::flow::Waiting;
 use noex_core::id::{EncodedKey, KeyedId};
@@ -315,12 +314,8 @@ impl<S: Seats> EntityTable for Courier<S> {
         self.erased().session_lost(node, peer);
     }
 
-    fn close(
-        &self,
-        node: &LocalNode,
-        kill_at: Instant,
-    ) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        self.erased().close(node, kill_at)
+    fn close(&self, node: &LocalNode) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+        self.erased().close(node)
     }
 
     fn abandon(&self, node: &LocalNode) {

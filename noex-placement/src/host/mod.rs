@@ -36,7 +36,7 @@ pub use late_starts::interrupt_starts;
 pub use message::HostMessage;
 pub use server::{DistributedSupervisor, DistributedSupervisorArgs};
 pub use shares::{holdings, lacks_ordinary_nodes, last_share_of, set_share, share_of};
-pub use stopping::{finish_steps, hand_over_by, hand_over_children};
+pub use stopping::{finish_steps, hand_over_by, hand_over_children, wait_for_steps};
 pub use transfers::StateChunk;
 
 pub(crate) use server::{Posted, local_name, start_host};

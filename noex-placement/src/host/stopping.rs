@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::sorted::SortedMap;
-use noex_core::stop_budget::{LAST_MOVE, TURN_MAX, turns_timeout};
-use noex_core::{LocalNode, report};
-use noex_durable::Residences;
+use noex_core::stop_budget::{StopMark, TURN_MAX, turns_timeout};
+use noex_core::{CallError, LocalNode, report};
+use noex_durable::{Residences, wait_for_attempts};
 use noex_gen_server::GenServer;
 use noex_registry::HostName;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{sleep, timeout};
 
 use super::server::Posted;
 use super::{DistributedSupervisor, DistributedSupervisorCall};
@@ -24,28 +24,42 @@ const HOSTS_PER_TURN: usize = 3;
 /// Hands over the children of all distributed supervisors of `node` to other nodes. Returns when
 /// this is done, or after `limit`. Children that no other node can run stay on `node`.
 pub async fn hand_over_children(node: &LocalNode, limit: Duration) {
-    hand_over(node, limit).await;
+    hand_over(node, sleep(limit)).await;
 }
 
-/// Like [`hand_over_children`], but kills the children that are still busy shortly before
-/// `deadline`, so that their mailboxes can move. No handover begins after this one. Returns `false`
-/// if some items are still moving.
+/// Like [`hand_over_children`], for a node that stops. Kills the children that are still busy when
+/// its deadline requires that, so that their mailboxes can move. No handover begins after this one.
+/// Returns `false` if some items are still moving.
 #[doc(hidden)]
-pub async fn hand_over_by(node: &LocalNode, deadline: Instant) -> bool {
-    let left = || deadline.saturating_duration_since(Instant::now());
+pub async fn hand_over_by(node: &LocalNode) -> bool {
+    let end = || node.until_stop_time(StopMark::Handover);
     let mut handover = pin!(async {
-        let _rest_begins_together = timeout(turns_timeout(left()), take_turns(node)).await;
-        let is_finished = hand_over(node, left()).await;
+        let left = node.stop_time_left(StopMark::Handover);
+        let _rest_begins_together = timeout(turns_timeout(left), take_turns(node)).await;
+        let is_finished = hand_over(node, end()).await;
         // The hosts are about to end, and an offer that is open then would lose its item.
         post_to_hosts(node, || Posted::Input(Input::KeepTheRest));
         // A host that has just appeared may have begun to take the rest.
-        is_finished && hand_over(node, left()).await
+        is_finished && hand_over(node, end()).await
     });
-    if let Ok(is_finished) = timeout_at(deadline - LAST_MOVE, &mut handover).await {
-        return is_finished;
+    tokio::select! {
+        biased;
+        is_finished = &mut handover => return is_finished,
+        () = node.until_stop_time(StopMark::Interrupt) => {}
     }
     post_to_hosts(node, || Posted::Hurry);
     handover.await
+}
+
+/// Waits for the work that the handover has left on `node`: the running steps of jobs. The caller
+/// limits the time.
+#[doc(hidden)]
+pub async fn wait_for_steps(node: &LocalNode) {
+    wait_for_attempts(node).await;
+    let hosts = node.extension_or_default::<WorkerHosts>().0.lock().clone();
+    for residences in hosts.values() {
+        residences.ended().await;
+    }
 }
 
 /// A node's hosts that have workers, each with the attempts that these have left behind. Another host
@@ -94,21 +108,25 @@ async fn take_turns(node: &LocalNode) {
     }
 }
 
-/// Returns `true` if all hosts have finished in time.
-async fn hand_over(node: &LocalNode, limit: Duration) -> bool {
+/// Returns `true` if all hosts have finished before `end` completes.
+async fn hand_over(node: &LocalNode, end: impl Future<Output = ()>) -> bool {
     let hosts = DistributedSupervisor::all(node).into_values();
-    let failures = DistributedSupervisor::call_many(hosts, DistributedSupervisorCall::HandOver)
-        .timeout(limit)
-        .await
-        .failures;
-    for (_, error) in &failures {
-        report!(
-            warn, EventKind::UncleanStop, node = %node.id(), %error,
-            "handover not finished in time: the node continues to stop; look for a slow handler, an \
-             unavailable store, or a host that does not answer"
-        );
-    }
-    failures.is_empty()
+    let calls = DistributedSupervisor::call_many(hosts, DistributedSupervisorCall::HandOver)
+        .timeout(Duration::MAX);
+    let error = tokio::select! {
+        biased;
+        replies = calls => match replies.failures.into_iter().next() {
+            Some((_, error)) => error,
+            None => return true,
+        },
+        () = end => CallError::Timeout,
+    };
+    report!(
+        warn, EventKind::UncleanStop, node = %node.id(), %error,
+        "handover not finished in time: the node continues to stop; look for a slow handler, an \
+         unavailable store, or a host that does not answer"
+    );
+    false
 }
 
 pub(super) fn post_to_hosts(node: &LocalNode, posted: fn() -> Posted) {

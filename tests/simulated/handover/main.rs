@@ -25,6 +25,7 @@ mod checker_tests;
 mod cluster;
 
 mod stopping;
+mod deadline;
 mod joining;
 mod failing;
 mod waiting;

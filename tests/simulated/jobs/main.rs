@@ -14,6 +14,7 @@ mod siblings;
 mod long_jobs;
 mod large_values;
 mod moving;
+mod last_steps;
 mod renaming;
 mod schedules;
 mod bad_days;

@@ -213,8 +213,7 @@ impl Queue {
     /// Returns `true` if it is ready for [`Input::Leave`].
     pub(crate) fn can_leave(&self) -> bool {
         let mut all = self.running.iter();
-        !self.is_stopping
-            && all.all(|(id, running)| running.can_stay() || self.residents.contains(*id))
+        all.all(|(id, running)| running.can_stay() || self.residents.contains(*id))
     }
 
     fn ask(&mut self, request: Request, phase: Phase) {

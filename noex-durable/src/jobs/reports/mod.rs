@@ -16,5 +16,5 @@ pub(crate) use reporting::report_dropped_result;
 pub(super) use activity::Activity;
 pub(super) use reporting::{
     report_abandoned, report_blocking, report_changes, report_interrupted, report_one_node,
-    report_other_keys, report_unfit_key,
+    report_other_keys, report_stuck, report_unfit_key,
 };

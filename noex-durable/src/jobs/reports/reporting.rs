@@ -70,6 +70,15 @@ pub(crate) fn report_interrupted(queue: &Key, count: usize) {
     );
 }
 
+pub(crate) fn report_stuck(node: &LocalNode) {
+    report!(
+        warn,
+        node,
+        EventKind::UncleanStop,
+        "job queue did not stop in time: the steps that it has not stored run again; check the store"
+    );
+}
+
 pub(crate) fn report_abandoned(queue: &Key, count: usize) {
     noex_core::info!(
         kind = %Escaped(&queue.kind), count,

@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use noex_core::inspect::Status;
 use noex_core::sorted::SortedMap;
-use noex_core::stop_budget::{JOB_GRACE_TIME, JOB_INTERRUPT_TIME};
+use noex_core::stop_budget::{JOB_GRACE_TIME, JOB_INTERRUPT_TIME, StopMark};
 use noex_core::{Creation, ExitReason, LocalNode, Pid, task};
 use noex_gen_server::durable::JobId;
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
+use super::last_steps::{RunningAttempts, after_interrupt_time, interrupt_time};
 use super::places::Places;
 use super::queue_rows::{Activities, QueueRows};
 use super::residence::{Residence, ResidentTask};
@@ -25,13 +26,16 @@ use crate::jobs::JobFunction;
 use crate::jobs::attempts::{Attempt, Event};
 use crate::jobs::orders::order_for;
 use crate::jobs::queue::{Answer, Input, Output, Queue, Request, Setup};
-use crate::jobs::reports::report_interrupted;
+use crate::jobs::reports::{report_interrupted, report_stuck};
 use crate::jobs::rows::{Effect, Isolation, JobRow, Page, PagePart};
 use crate::leases::TaskClaim;
 use crate::messages::{Company, Permit, Quarantine};
 
 /// How often the rows of running attempts are looked up. A shorter attempt costs no request.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a queue that stops waits for its last commit, after the attempts have ended.
+const LAST_COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A commit takes no further events once it has this many, or steps and results of this size.
 const EVENTS_MAX: usize = 1_024;
@@ -48,6 +52,7 @@ pub struct Jobs {
 /// A running queue. If it is dropped, its attempts end, and count as crashed.
 #[derive(Debug)]
 pub struct JobQueue {
+    node: LocalNode,
     task: JoinHandle<()>,
     woken: Arc<Notify>,
     stop: watch::Sender<bool>,
@@ -60,6 +65,7 @@ struct Shell {
     queue: Queue,
     rows: QueueRows,
     tasks: SortedMap<JobId, AttemptTask>,
+    running: Arc<RunningAttempts>,
     places: Places,
     vacating: Vacating,
     quarantine: Arc<Quarantine>,
@@ -108,6 +114,7 @@ impl JobQueue {
         let (stop, mut is_stopped) = watch::channel(false);
         let own_node = node.clone();
         let own_woken = Arc::clone(&woken);
+        let running = node.extension_or_default::<RunningAttempts>();
 
         let run = async move {
             let open = QueueRows::open(
@@ -139,6 +146,7 @@ impl JobQueue {
                 function,
                 rows,
                 tasks: SortedMap::new(),
+                running,
                 places: Places::new(places),
                 vacating: Vacating::Open { tried: None },
                 quarantine: jobs.quarantine,
@@ -164,6 +172,7 @@ impl JobQueue {
             }
         });
         Self {
+            node: node.clone(),
             task,
             woken,
             stop,
@@ -181,10 +190,23 @@ impl JobQueue {
         self.woken.notify_one();
     }
 
-    /// Begins no other job, and waits until the attempts have ended or are interrupted.
+    /// Begins no other job, and waits until the attempts have ended, stay behind as residents, or
+    /// are interrupted. The wait has a limit, because the store may not answer.
     pub async fn stop(&mut self) {
         self.stop.send_replace(true);
-        let _has_ended_anyway = (&mut self.task).await;
+        let running = self.node.extension_or_default::<RunningAttempts>();
+        let is_idle = async {
+            running.ended().await;
+            sleep(LAST_COMMIT_TIMEOUT).await;
+        };
+        let is_overdue = after_interrupt_time(&self.node, Instant::now(), 2 * JOB_INTERRUPT_TIME);
+        tokio::select! {
+            biased;
+            _has_ended_anyway = &mut self.task => return,
+            () = is_idle => {}
+            () = is_overdue => {}
+        }
+        report_stuck(&self.node);
     }
 }
 
@@ -206,7 +228,8 @@ impl Shell {
 
         loop {
             let is_asked = *is_stopped.borrow_and_update();
-            if is_asked || self.rows.lease().node.is_draining() {
+            let node = &self.rows.lease().node;
+            if is_asked || node.is_draining() || node.stop_time(StopMark::Interrupt).is_some() {
                 self.stop();
             }
             self.round().await?;
@@ -238,7 +261,12 @@ impl Shell {
     /// Lets no job begin, and interrupts the attempts once they have had their time.
     fn stop(&mut self) {
         self.tell(Input::Stop);
-        if self.stopping.get_or_insert_with(Instant::now).elapsed() >= JOB_GRACE_TIME {
+        let since = *self.stopping.get_or_insert_with(Instant::now);
+        // Short jobs can finish. The others must not use up the time of the whole stop.
+        if since.elapsed() >= JOB_GRACE_TIME {
+            self.tasks.values().for_each(|task| task.attempt.leave());
+        }
+        if Instant::now() >= self.interrupt_time(since) {
             let tasks = self.tasks.values_mut();
             let count = tasks.filter_map(|task| task.interrupt.take()).count();
             if count > 0 {
@@ -441,7 +469,7 @@ impl Shell {
         let (interrupt, interrupted) = oneshot::channel();
 
         // It ends when `interrupt` is dropped, at the latest.
-        let place = self.places.next();
+        let place = (self.places.next(), self.running.count());
         let run = attempt.clone().run(self.function, interrupted, place);
         drop(task::spawn_linked(attempt.node(), self.pid, run));
 
@@ -550,9 +578,14 @@ impl Shell {
         Box::new(move |creation| node.node_of(creation).is_some())
     }
 
+    fn interrupt_time(&self, since: Instant) -> Instant {
+        interrupt_time(&self.rows.lease().node, since)
+    }
+
     fn has_stopped(&self) -> bool {
         self.stopping.is_some_and(|since| {
-            self.tasks.is_empty() || since.elapsed() >= JOB_GRACE_TIME + JOB_INTERRUPT_TIME
+            self.tasks.is_empty()
+                || Instant::now() >= self.interrupt_time(since) + JOB_INTERRUPT_TIME
         })
     }
 
@@ -565,9 +598,11 @@ impl Shell {
             deadlines.push(self.looked_at + LOOK_INTERVAL);
         }
         if let Some(since) = self.stopping {
+            let interrupt_time = self.interrupt_time(since);
             let ends = [
                 since + JOB_GRACE_TIME,
-                since + JOB_GRACE_TIME + JOB_INTERRUPT_TIME,
+                interrupt_time,
+                interrupt_time + JOB_INTERRUPT_TIME,
             ];
             deadlines.extend(ends.into_iter().filter(|end| *end > Instant::now()));
         }

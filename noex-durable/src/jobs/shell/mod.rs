@@ -6,8 +6,10 @@ mod places;
 mod vacating;
 mod residence;
 mod residences;
+mod last_steps;
 
 pub use job_queue::{JobQueue, Jobs};
+pub use last_steps::wait_for_attempts;
 pub use residences::Residences;
 pub use vacating::{Urgency, VACATE_TIME, Vacate};
 

@@ -237,7 +237,7 @@ impl Residence {
     }
 
     async fn obey_stop(&self) {
-        self.residences.out_of_time().await;
+        self.residences.out_of_time(&self.lease.node).await;
         let count = self.interrupt_all();
         if count > 0 {
             report_interrupted(&self.queue.key, count);

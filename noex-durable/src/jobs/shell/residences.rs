@@ -1,9 +1,14 @@
 //! `Residences`: lets a host count the attempts that its queues have left on this node, wait for
 //! them, and stop them.
 
+use std::time::Duration;
+
+use noex_core::LocalNode;
 use noex_core::stop_budget::{JOB_GRACE_TIME, JOB_INTERRUPT_TIME};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, timeout_at};
+
+use super::last_steps::after_interrupt_time;
 
 /// The residences of one host. This handle is cheap to clone.
 #[derive(Debug, Clone, Default)]
@@ -56,12 +61,12 @@ impl Residences {
     }
 
     /// Waits until the attempts must be interrupted.
-    pub(super) async fn out_of_time(&self) {
+    pub(super) async fn out_of_time(&self, node: &LocalNode) {
         let mut state = self.0.subscribe();
         loop {
             let stopping = state.borrow_and_update().stopping;
             if let Some(since) = stopping {
-                return sleep_until(since + JOB_GRACE_TIME).await;
+                return after_interrupt_time(node, since, Duration::ZERO).await;
             }
             state.changed().await.expect("`self` has the sender");
         }

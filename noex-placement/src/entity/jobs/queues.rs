@@ -12,7 +12,7 @@ use noex_durable::{
 };
 use noex_gen_server::durable::{JOB_QUEUES, WokenUp};
 use noex_gen_server::{Context, Flow, GenServer};
-use noex_supervisor::ChildSpec;
+use noex_supervisor::{ChildSpec, Shutdown};
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
@@ -65,7 +65,8 @@ pub(crate) fn start_queues(
             let args: QueueArgs = (*function, number, places.clone());
             let start = move || QueueServer::start(args.clone());
             let children = supervisors.entry((supervisor, is_spread)).or_default();
-            children.push(ChildSpec::new(child, start));
+            // A queue limits the time of its own stop.
+            children.push(ChildSpec::new(child, start).shutdown(Shutdown::Unlimited));
         }
     }
 

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use noex_core::id::EncodedKey;
+use noex_core::stop_budget::StopMark;
 use noex_core::{CallError, Creation, EventKind, ExitReason, Pid, report};
 use noex_durable::Store;
 use noex_gen_server::moving::{State, stop_request};
@@ -234,7 +235,9 @@ fn ask_to_stop<'a>(
     }
 
     let stopping = *entities.common.stopping.lock();
-    let requests = slot.departure.poll(leaving, stopping, now);
+    let interrupt = entities.node.stop_time(StopMark::Interrupt);
+    let interrupt = interrupt.map(tokio::time::Instant::into_std);
+    let requests = slot.departure.poll(leaving, stopping, interrupt, now);
     later.retry_at(requests.next_at);
     let Some(urgency) = requests.due else { return };
 

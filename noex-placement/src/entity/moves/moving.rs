@@ -163,6 +163,7 @@ pub(super) fn kill(table: &Keys, node: &LocalNode) {
         let mut slot = table.slot(number).lock();
         slot.handle_input(Input::Close, now());
         slot.processes.for_each(&mut |key, pid, _| {
+            node.count_overdue_kill(pid);
             node.end_process(pid, ExitReason::Killed);
             first_key.get_or_insert_with(|| key.clone());
             count += 1;
@@ -171,7 +172,6 @@ pub(super) fn kill(table: &Keys, node: &LocalNode) {
             waiting.named_children.give_up();
         }
     }
-    node.count_overdue_kills(count);
     let entity = table.common.name;
     if let Some(key) = first_key {
         report!(

@@ -10,7 +10,7 @@ use noex_core::codec::decode_value;
 use noex_core::id::EncodedKey;
 use noex_core::mailbox::Info;
 use noex_core::sorted::{SortedMap, SortedSet};
-use noex_core::stop_budget::HOST_BACKLOG_TIMEOUT;
+use noex_core::stop_budget::{HOST_BACKLOG_TIMEOUT, StopMark};
 use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, report, task};
 use noex_durable::{States, Store};
 use noex_gen_server::durable::LoadState;
@@ -24,6 +24,7 @@ use super::moving::{self, REST_INTERVAL, Residents};
 use crate::clock::now;
 use crate::courier::{Key, SLOTS, ask};
 use crate::entity::address::{slot_name, slot_of};
+use crate::entity::table::departure::Urgency;
 use crate::entity::table::phase::Input;
 use crate::entity::table::{Entities, Step, TableRef};
 use crate::host::{AnyState, Change, Decoded, Done, End, ItemEnded, Packed, Posted, Servers};
@@ -32,6 +33,10 @@ use crate::plan::ItemId;
 
 /// How long a host that ends waits for handlers after the backlog, if its node continues.
 const HANDLER_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// How long a host waits for its entities although its node has no time to spare. The older servers
+/// stop after that.
+const LATE_WAIT: Duration = Duration::from_secs(1);
 
 /// How often a host that has given its slots away checks whether their entities have followed.
 const LEFT_INTERVAL: Duration = Duration::from_millis(10);
@@ -265,7 +270,11 @@ impl Servers for Slots {
                 let slot = entities.table.slot(*slot).lock();
                 // The waits for children would add up if they delayed the next batch.
                 let ready = slot.waiting.values().filter(|key| !key.awaits_children);
-                slot.processes.count() + ready.count()
+                // So would those for late replies and tasks, during which an entity is idle.
+                let is_asked = slot.departure.urgency >= Urgency::InOrder;
+                let processes = slot.processes.starting_at(0);
+                let busy = processes.filter(|(_, process, _)| !(is_asked && process.is_idle()));
+                busy.count() + ready.count()
             };
             while slots.iter().map(keys_of).sum::<usize>() > LEAVING_MAX && now() < until {
                 sleep(REST_INTERVAL).await;
@@ -309,7 +318,18 @@ impl Servers for Slots {
                     sleep(LEFT_INTERVAL).await;
                 }
             };
-            if timeout_at(deadline.into(), ended()).await.is_err() && !node.is_draining() {
+            if node.stop_time(StopMark::Interrupt).is_some() {
+                // Those that are still busy continue without their host.
+                let out_of_time = async {
+                    sleep(LATE_WAIT).await;
+                    node.until_stop_time(StopMark::Interrupt).await;
+                };
+                tokio::select! {
+                    biased;
+                    () = ended() => {}
+                    () = out_of_time => {}
+                }
+            } else if timeout_at(deadline.into(), ended()).await.is_err() {
                 for slot in 0..SLOTS {
                     for (_, pid) in entities.locked(slot, |slot, _| slot.running()) {
                         node.post_urgent(pid, last_request(node));

@@ -12,6 +12,8 @@
 //! | are `Ending`, and may stay | never | never | never |
 //! | are `Ending`, and must go | at once | after `ENTITY_BACKLOG_MAX` | at the same time |
 //!
+//! A node that stops extends `ENTITY_BACKLOG_MAX` as far as its deadline allows.
+//!
 //! These times only decide on which node a message is handled. What is left in a mailbox goes with
 //! its key.
 
@@ -112,11 +114,12 @@ impl Departure {
     }
 
     /// Returns the request that is due, and when the next one is. `stopping` is when the node began
-    /// to stop.
+    /// to stop, and `interrupt` is when its deadline requires that the residents do.
     pub(crate) fn poll(
         &mut self,
         leaving: Leaving,
         stopping: Option<Instant>,
+        interrupt: Option<Instant>,
         now: Instant,
     ) -> StopRequests {
         let mut requests = StopRequests::default();
@@ -130,6 +133,7 @@ impl Departure {
             Some(stopping) => stopping.min(since) + ENTITY_BACKLOG_MAX,
             None => since + ENTITY_BACKLOG_MAX,
         };
+        let stop_at = interrupt.map_or(stop_at, |interrupt| interrupt.max(stop_at));
 
         // If several requests are due, only the most urgent one is made.
         for urgency in [Urgency::InOrder, Urgency::Now, Urgency::EvenInInit] {
@@ -199,7 +203,7 @@ mod tests {
         let mut requests = Vec::new();
         let mut next_at = Some(began);
         while let Some(now) = next_at {
-            let polled = departure.poll(leaving, None, now);
+            let polled = departure.poll(leaving, None, None, now);
             if let Some(urgency) = polled.due {
                 requests.push((urgency, (now - began).as_millis()));
             }

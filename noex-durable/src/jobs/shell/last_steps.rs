@@ -1,0 +1,76 @@
+//! The steps that are running when a queue stops: how long they have, and the wait for them.
+
+use std::time::Duration;
+
+use noex_core::LocalNode;
+use noex_core::stop_budget::{JOB_GRACE_TIME, StopMark};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use crate::Store;
+
+/// How often a running step counts as progress, in a stop without a deadline.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// For how long it does. The `timeout` of a job ends a step that hangs, but can be days.
+const PROGRESS_TIME_MAX: Duration = Duration::from_mins(10);
+
+/// The number of attempts that run on a node.
+#[derive(Debug, Default)]
+pub(super) struct RunningAttempts(watch::Sender<usize>);
+
+/// Counts an attempt for as long as it exists.
+pub(super) struct CountedAttempt(watch::Sender<usize>);
+
+impl RunningAttempts {
+    pub(super) fn count(&self) -> CountedAttempt {
+        self.0.send_modify(|count| *count += 1);
+        CountedAttempt(self.0.clone())
+    }
+
+    pub(super) async fn ended(&self) {
+        let mut count = self.0.subscribe();
+        let _has_sender = count.wait_for(|count| *count == 0).await;
+    }
+}
+
+impl Drop for CountedAttempt {
+    fn drop(&mut self) {
+        self.0.send_modify(|count| *count -= 1);
+    }
+}
+
+/// Waits until no attempt runs on `node`, which stops. If the stop has no deadline, that is not the
+/// reason why a step is interrupted.
+pub async fn wait_for_attempts(node: &LocalNode) {
+    let running = node.extension_or_default::<RunningAttempts>();
+    let began = Instant::now();
+    while timeout(PROGRESS_INTERVAL, running.ended()).await.is_err() {
+        // The time limit of an attempt does not run while it waits for the store.
+        let is_stalled = Store::of(node).is_ok_and(|store| store.is_stalled(PROGRESS_INTERVAL));
+        if !is_stalled && began.elapsed() < PROGRESS_TIME_MAX {
+            node.note_stop_progress();
+        }
+    }
+}
+
+/// Returns when the attempts are interrupted that were asked to stop at the time `since`. If their
+/// node stops, that is when its deadline requires it, so the result can move to a later time.
+pub(super) fn interrupt_time(node: &LocalNode, since: Instant) -> Instant {
+    let earliest = since + JOB_GRACE_TIME;
+    match node.stop_time(StopMark::Interrupt) {
+        Some(time) => time.max(earliest),
+        None => earliest,
+    }
+}
+
+/// Waits until `delay` after the [`interrupt_time`].
+pub(super) async fn after_interrupt_time(node: &LocalNode, since: Instant, delay: Duration) {
+    loop {
+        let end = interrupt_time(node, since) + delay;
+        if Instant::now() >= end {
+            return;
+        }
+        sleep_until(end).await;
+    }
+}

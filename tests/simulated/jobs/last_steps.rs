@@ -1,0 +1,116 @@
+//! The steps that are running when their node stops.
+
+use std::time::Duration;
+
+use noex::job::JobId;
+use noex::testing::TestCluster;
+use noex_core::EventKind;
+use noex_core::stop_budget::StopBudget;
+use tokio::time::{Instant, sleep};
+
+use crate::lab::Function::{Limited, Plain};
+use crate::lab::{
+    Act, TIMEOUT, add_host, attempts, done, effects, final_results, laboratory, millis, secs,
+    slow_step, step, submit, until, world,
+};
+
+/// Returns once the first of two steps has begun, which takes this `time`.
+async fn begin_job(net: &TestCluster, time: Duration) -> JobId {
+    let id = submit(net, Plain, vec![slow_step("slow", time), step("next")]).await;
+    until(|| attempts(id).len() == 1).await;
+    sleep(millis(100)).await;
+    id
+}
+
+/// Stops "b", checks that its stop has not failed, and returns how long it has taken.
+async fn stop(net: &TestCluster, budget: StopBudget) -> Duration {
+    let local = net.node("b").local().clone();
+    let began = Instant::now();
+    local.plan_stop(budget);
+    net.stop("b").await;
+    assert_eq!(local.overdue_kills(), 0);
+    assert_eq!(local.event_count(EventKind::UncleanStop), 0);
+    began.elapsed()
+}
+
+async fn assert_each_step_has_run_once(net: &TestCluster, id: JobId) {
+    assert!(final_results(net).await.contains(&done(id)));
+    assert_eq!(world(|world| world.cut.len()), 0);
+    assert_eq!(effects(id), ["slow", "next"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn c101_a_step_of_8_s_finishes_and_the_handover_does_not_wait_for_it() {
+    let net = laboratory(0, &["b"]).await;
+    let id = submit(
+        &net,
+        Limited,
+        vec![slow_step("slow", secs(8)), step("next")],
+    )
+    .await;
+    until(|| attempts(id).len() == 1).await;
+    add_host(&net, "c").await;
+
+    let began = Instant::now();
+    let same_queue = async {
+        sleep(millis(200)).await;
+        let other = submit(&net, Limited, Vec::new()).await;
+        until(|| attempts(other).len() == 1).await;
+        assert!(began.elapsed() < secs(2), "{:?}", began.elapsed());
+    };
+    tokio::join!(stop(&net, StopBudget::DIRECT), same_queue);
+    assert_each_step_has_run_once(&net, id).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn c101_a_step_of_8_s_finishes_on_the_last_host() {
+    let net = laboratory(0, &["b"]).await;
+    let id = begin_job(&net, secs(8)).await;
+    stop(&net, StopBudget::DIRECT).await;
+    add_host(&net, "c").await;
+    assert_each_step_has_run_once(&net, id).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn c101_a_step_of_8_s_finishes_if_all_hosts_stop_together() {
+    let net = laboratory(0, &["b"]).await;
+    let id = begin_job(&net, secs(8)).await;
+    add_host(&net, "c").await;
+    tokio::join!(net.stop("b"), net.stop("c"));
+    add_host(&net, "d").await;
+    assert_each_step_has_run_once(&net, id).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn c101_a_short_job_finishes_on_the_last_host() {
+    let net = laboratory(0, &["b"]).await;
+    let id = begin_job(&net, secs(2)).await;
+    stop(&net, StopBudget::DIRECT).await;
+    assert_eq!(effects(id), ["slow", "next"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn c101_a_long_step_finishes_with_more_time_or_without_a_deadline() {
+    let direct = StopBudget::DIRECT;
+    for budget in [direct.with_extra_time(secs(120)), direct.lifted()] {
+        let net = laboratory(0, &["b"]).await;
+        let id = begin_job(&net, secs(28)).await;
+        add_host(&net, "c").await;
+        stop(&net, budget).await;
+        assert_each_step_has_run_once(&net, id).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn c101_a_hung_job_is_interrupted_at_the_deadline_or_else_at_its_timeout() {
+    let direct = StopBudget::DIRECT;
+    for (budget, limit) in [(direct, secs(11)), (direct.lifted(), TIMEOUT + secs(1))] {
+        let net = laboratory(0, &["b"]).await;
+        let id = submit(&net, Plain, vec![Act::HangUntil(1)]).await;
+        until(|| attempts(id).len() == 1).await;
+        let time = stop(&net, budget).await;
+        assert!(time < limit, "{time:?}");
+        add_host(&net, "c").await;
+        assert_eq!(final_results(&net).await, [done(id)]);
+    }
+}
