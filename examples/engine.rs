@@ -76,7 +76,7 @@ struct Engine<C: Chain> {
 impl<C: Chain> Engine<C> {
     /// Asks for the next block without waiting. The call is queued behind the last decision.
     fn propose(&self, cx: &Context<Self>) {
-        let block = self.host.call_local(Build).enqueue().outlive_sender();
+        let block = self.host.call_local(Build).enqueue();
         cx.cast_when(async { Step::Built(block.await) });
     }
 

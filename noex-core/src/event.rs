@@ -216,8 +216,8 @@ kinds! {
     /// A job's owner cancelled it, but the job keeps running because it had already started and is
     /// not `abortable`.
     JobNotCancelled = "job_not_cancelled",
-    /// A server exited with casts still in its mailbox, which are dropped. Or a queued call was
-    /// skipped or failed after its sender had stopped.
+    /// A server exited with casts still in its mailbox, which are dropped. Or a queued call failed
+    /// or was given up after its sender had stopped.
     CastsUnhandled = "casts_unhandled",
     /// An exiting server is waiting for its thread or one of its tasks, or gave up waiting. Or a
     /// moving server gave up waiting for a child with a global name.

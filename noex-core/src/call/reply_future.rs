@@ -101,10 +101,7 @@ impl<R> ReplyFuture<R> {
     #[must_use]
     pub fn open_call(&self) -> Option<OpenCall> {
         let cell = self.0.cell()?;
-        Some(OpenCall {
-            guard: CallGuard::new(cell, cell.waiting()?),
-            encoded: self.0.encoded_as(),
-        })
+        Some(OpenCall(CallGuard::new(cell, cell.waiting()?)))
     }
 
     /// Takes the reply.
@@ -178,18 +175,14 @@ impl CallGuard {
     }
 
     /// Returns why the caller, which is on `node`, no longer waits, or `None` if it still waits. If
-    /// the call has just timed out, this wakes the caller. The request must not have reached a
-    /// handler yet, because a cancelled call counts as skipped from now on.
+    /// the call has just timed out, this wakes the caller.
     #[must_use]
     #[inline]
     pub fn skip_reason(&self, node: &LocalNode) -> Option<SkipReason> {
         match self.cell.status(self.generation) {
             CallStatus::Waiting if node.deadlines().check(self.cell, self.generation) => None,
             CallStatus::Waiting | CallStatus::Expired => Some(SkipReason::Expired),
-            CallStatus::Cancelled | CallStatus::Ended => {
-                node.note_skipped(*self);
-                Some(SkipReason::Cancelled)
-            }
+            CallStatus::Cancelled | CallStatus::Ended => Some(SkipReason::Cancelled),
         }
     }
 
@@ -227,6 +220,17 @@ impl CallGuard {
         let deadline = self.deadline(node)?;
         let left = deadline.saturating_duration_since(Instant::now());
         Some(CallTime::new(timeout, left, false))
+    }
+
+    /// Returns the address of the process that waits for the reply, or 0 if there is none.
+    pub(super) fn caller(self) -> usize {
+        // Read the edge first: if the call still waits after that, the edge is its own.
+        let edge = self.cell.edge().get();
+        if self.cell.status(self.generation) == CallStatus::Waiting {
+            edge.caller()
+        } else {
+            0
+        }
     }
 
     /// Records for deadlock detection that the call is passed on to `process`.

@@ -7,6 +7,8 @@ use tokio::time::Instant;
 
 use super::claim::Claims;
 use super::congestion::Congestion;
+use super::kept::Kept;
+use super::late_casts::LateCasts;
 use super::overload::Behind;
 use super::pool_worker::PoolWorker;
 use super::shared::Header;
@@ -15,7 +17,7 @@ use crate::call::{ReplyTo, SkipReason, SkippedCalls};
 use crate::exit::ExitReason;
 use crate::id::Pid;
 use crate::inspect::TracedMessage;
-use crate::process::{ExitNotes, Failure, KeptMailbox, OwnedChild, wake};
+use crate::process::{ExitNotes, Failure, OwnedChild, wake};
 use crate::sync::{AtomicU8, Ordering};
 use crate::trace::ProcessSpan;
 
@@ -66,10 +68,13 @@ pub(super) struct Control {
     is_killed: bool,
     /// Whether the process has got the exit signal of its parent, and stops because of that.
     has_lost_parent: bool,
+    pub(super) late_casts: LateCasts,
     /// The waker with which the receiver was last polled, if it differs from the waker of the
     /// process's task.
     pub(super) receiver: Option<Waker>,
     observers: Observers,
+    /// Set for a supervised child.
+    pub(super) kept: Option<Box<Kept>>,
     /// Boxed to keep `Control` small, because few mailboxes need the extras.
     extras: Option<Box<MailboxExtras>>,
 }
@@ -117,8 +122,6 @@ pub(super) struct MailboxExtras {
     is_remote_child: bool,
     /// The latest messages that the process took while it was traced, the newest first.
     traced: VecDeque<TracedMessage>,
-    /// Set for a supervised child with a kept mailbox. Senders find the next process through it.
-    kept: Option<KeptMailbox>,
     /// The children that the process owns. Some may have ended.
     owned: Vec<OwnedChild>,
     /// Whether the process is exiting, and has begun to stop those children.
@@ -175,7 +178,7 @@ impl Control {
     /// Returns the state to keep after the process has ended with `reason`. Only an exit reason
     /// other than `Normal`, non-zero counters and the way to a successor are kept. Returns `None`
     /// if there is none of these.
-    fn remains(&self, reason: &ExitReason) -> Option<Box<Self>> {
+    fn remains(&mut self, reason: &ExitReason) -> Option<Box<Self>> {
         let exit = if *reason == ExitReason::Normal {
             None
         } else {
@@ -183,26 +186,22 @@ impl Control {
         };
 
         let extras = match self.extras.as_deref() {
-            Some(extras)
-                if extras.dropped > 0
-                    || extras.skipped != SkippedCalls::default()
-                    || extras.kept.is_some() =>
-            {
+            Some(extras) if extras.dropped > 0 || extras.skipped != SkippedCalls::default() => {
                 Some(Box::new(MailboxExtras {
                     dropped: extras.dropped,
                     skipped: extras.skipped,
-                    kept: extras.kept.clone(),
                     ..MailboxExtras::default()
                 }))
             }
             Some(_) | None => None,
         };
 
-        if exit.is_none() && extras.is_none() {
+        if exit.is_none() && extras.is_none() && self.kept.is_none() {
             return None;
         }
         Some(Box::new(Self {
             exit,
+            kept: self.kept.take(),
             extras,
             ..Self::default()
         }))
@@ -269,8 +268,8 @@ impl AnyMailbox<'_> {
     pub(crate) fn end(&self, reason: &ExitReason) -> Observers {
         let mut locked = self.locked.lock();
         locked.state.ended = true;
-        let control = locked.state.control.take();
-        locked.state.control = match &control {
+        let mut control = locked.state.control.take();
+        locked.state.control = match &mut control {
             Some(control) => control.remains(reason),
             None if *reason == ExitReason::Normal => None,
             None => Control::default().remains(reason),
@@ -309,14 +308,6 @@ impl AnyMailbox<'_> {
 
     pub(crate) fn span(&self) -> Option<ProcessSpan> {
         self.with_extras(|extras| extras.span.clone())
-    }
-
-    pub(crate) fn set_kept(&self, kept: KeptMailbox) {
-        self.locked.lock().state.extras().kept = Some(kept);
-    }
-
-    pub(crate) fn kept(&self) -> Option<KeptMailbox> {
-        self.with_extras(|extras| extras.kept.clone())
     }
 
     /// Adds an owned child, unless the mailbox is closed. Forgets ended ones from time to time.

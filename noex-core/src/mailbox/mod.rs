@@ -4,6 +4,8 @@
 //! outside of that lock. `push.rs` is the senders' side. `take.rs` is the receiver's side, which
 //! takes all queued messages at once. `claim.rs` and `senders.rs` give room to the senders that wait
 //! for it, in their order. `control.rs` contains the requests that bypass the queue.
+//! `late_casts.rs` refuses the casts that a stopping server would not handle.
+//! `kept.rs` passes the messages of a supervised child to its next process.
 //! `overload.rs` refuses the calls that a server can't answer in time, by the rules in `lag.rs`.
 //! `line.rs` has the rules for the calls that wait for room on another node.
 //! Messages for handlers keep their order, but a request to end the process overtakes them.
@@ -25,6 +27,9 @@ mod shared;
 mod take;
 mod congestion;
 mod control;
+mod late_casts;
+mod positions;
+mod kept;
 mod senders;
 mod claim;
 mod pool_worker;

@@ -109,7 +109,11 @@ fn patient_sender(mailbox: &Shared, mark: &Arc<()>, number: usize) -> thread::Jo
         let mut message = (mark, number);
         let mut claim = None;
         loop {
-            match mailbox.push_in_turn(message, claim.as_ref()) {
+            match mailbox.push_in_turn(
+                crate::inspect::MessageKind::Message,
+                message,
+                claim.as_ref(),
+            ) {
                 Ok(()) => return true,
                 Err(PushError::Closed(_)) => return false,
                 Err(PushError::Full(back)) => message = back,

@@ -7,12 +7,13 @@ use bytes::Bytes;
 
 use super::incoming::ItemRef;
 use super::items::{AnyItems, Items};
-use super::shared::{Guard, Header, STOP_QUEUED, Shared, State, saturating_u32};
+use super::shared::{CLAIMED, Guard, Header, STOP_QUEUED, Shared, State, saturating_u32};
 use super::{
     AnyMailbox, CAPACITY_DEFAULT, Incoming, Info, Mailbox, Overflow, PushError, RoomClaim,
 };
 use crate::call::Inbound;
 use crate::id::Creation;
+use crate::inspect::MessageKind;
 use crate::process::{discard, drop_contained, wake};
 use crate::signal::Encoded;
 use crate::sync::Ordering;
@@ -46,32 +47,51 @@ impl<M> Mailbox<M> {
     /// # Errors
     /// Returns the message in a [`PushError`] if the mailbox refused it or the process has exited.
     pub fn push(&self, message: M) -> Result<(), PushError<M>> {
-        self.push_locked(self.locked.lock(), message, IfFull::Fail)
+        self.push_as(MessageKind::Message, message)
     }
 
-    /// Like [`push`](Self::push), but builds the message in place instead of moving it there.
+    /// Like [`push`](Self::push), for a call or a cast. A server that is stopping refuses a cast.
+    ///
+    /// # Errors
+    /// Returns the message in a [`PushError`] if the mailbox refused it or the process has exited.
+    #[doc(hidden)]
+    pub fn push_as(&self, kind: MessageKind, message: M) -> Result<(), PushError<M>> {
+        self.push_locked(self.locked.lock(), kind, message, IfFull::Fail)
+    }
+
+    /// Like [`push_as`](Self::push_as), but builds the message in place instead of moving it there.
     /// `make` runs under the lock of the mailbox, so it must only build the message.
     ///
     /// # Errors
     /// Returns the message in a [`PushError`] if the mailbox refused it or the process has exited.
+    #[doc(hidden)]
     #[inline]
-    pub fn push_with(&self, make: impl FnOnce() -> M) -> Result<(), PushError<M>> {
+    pub fn push_with(
+        &self,
+        kind: MessageKind,
+        make: impl FnOnce() -> M,
+    ) -> Result<(), PushError<M>> {
         // Without optimization the message is moved anyway, and the code for it would be large.
         if cfg!(debug_assertions) {
-            self.push_locked(self.locked.lock(), make(), IfFull::Fail)
+            self.push_as(kind, make())
         } else {
-            self.push_in_place(make)
+            self.push_in_place(kind, make)
         }
     }
 
-    /// Like [`push`](Self::push), for a sender that can wait. It leaves room for the senders that
+    /// Like [`push_as`](Self::push_as), for a sender that can wait. It leaves room for the senders that
     /// have waited longer.
     ///
     /// # Errors
     /// Returns the message in a [`PushError`] if it has to wait or the process has exited.
     #[doc(hidden)]
-    pub fn push_in_turn(&self, message: M, claim: Option<&RoomClaim>) -> Result<(), PushError<M>> {
-        self.push_locked(self.locked.lock(), message, IfFull::Wait(claim))
+    pub fn push_in_turn(
+        &self,
+        kind: MessageKind,
+        message: M,
+        claim: Option<&RoomClaim>,
+    ) -> Result<(), PushError<M>> {
+        self.push_locked(self.locked.lock(), kind, message, IfFull::Wait(claim))
     }
 
     /// Like [`push`](Self::push), but exceeds the capacity instead of refusing the message.
@@ -79,7 +99,12 @@ impl<M> Mailbox<M> {
     /// # Errors
     /// Returns the message in [`PushError::Closed`] if the process has exited.
     pub fn push_accepted(&self, message: M) -> Result<(), PushError<M>> {
-        self.push_locked(self.locked.lock(), message, IfFull::Exceed)
+        self.push_locked(
+            self.locked.lock(),
+            MessageKind::Message,
+            message,
+            IfFull::Exceed,
+        )
     }
 
     /// Queues an item, even if the mailbox is full. Returns `false` if the process has exited.
@@ -116,11 +141,19 @@ impl<M> Mailbox<M> {
     }
 
     #[cfg_attr(not(debug_assertions), inline(always))]
-    fn push_in_place(&self, make: impl FnOnce() -> M) -> Result<(), PushError<M>> {
+    fn push_in_place(
+        &self,
+        kind: MessageKind,
+        make: impl FnOnce() -> M,
+    ) -> Result<(), PushError<M>> {
         let mut locked = self.locked.lock();
         let header = &self.header;
-        if locked.state.sealed || !header.has_room(locked.items.len()) || header.may_be_claimed() {
-            return self.push_locked(locked, make(), IfFull::Fail);
+        if locked.state.sealed
+            || locked.state.kept().is_some()
+            || !header.has_room(locked.items.len())
+            || header.pressure.load(Ordering::Relaxed) & (CLAIMED | STOP_QUEUED) != 0
+        {
+            return self.push_locked(locked, kind, make(), IfFull::Fail);
         }
         let make = || Incoming::Message(make());
         if locked.items.first.is_none() {
@@ -135,12 +168,14 @@ impl<M> Mailbox<M> {
     fn push_locked(
         &self,
         mut locked: Guard<'_, Items<M>>,
+        kind: MessageKind,
         message: M,
         if_full: IfFull<'_>,
     ) -> Result<(), PushError<M>> {
         let queued = locked.items.len();
-        match self.header.admit(&mut locked.state, queued, if_full) {
+        match self.header.admit(&mut locked.state, kind, queued, if_full) {
             Admission::Queued => {
+                self.header.note_sender(&mut locked.state, queued);
                 locked.items.push_back(Incoming::Message(message));
                 self.shared().announce(locked);
             }
@@ -166,7 +201,7 @@ impl AnyMailbox<'_> {
         header.report_capacity(&message);
 
         let mut locked = self.locked.lock();
-        if locked.state.sealed {
+        if locked.state.sealed || (message.is_call() && locked.state.refuses_calls()) {
             return Err(PushError::Closed(message));
         }
         if message.protocol() == Encoded::WAKE_UP_PROTOCOL && has_wake_up(&locked.items) {
@@ -241,10 +276,6 @@ impl AnyMailbox<'_> {
         self.announce(locked);
     }
 
-    pub(crate) fn set_overflow(&self, overflow: Overflow) {
-        self.locked.lock().state.overflow = overflow;
-    }
-
     /// Refuses further messages. Returns the number of items in the queue.
     pub(crate) fn seal(&self) -> usize {
         let mut locked = self.locked.lock();
@@ -288,8 +319,17 @@ impl<Q: AnyItems + ?Sized> Shared<'_, Q> {
 impl Header {
     /// Decides what happens to a message from this node that finds `queued` items in the queue.
     #[inline]
-    fn admit(&self, state: &mut State, queued: usize, if_full: IfFull<'_>) -> Admission {
-        if state.sealed {
+    fn admit(
+        &self,
+        state: &mut State,
+        kind: MessageKind,
+        queued: usize,
+        if_full: IfFull<'_>,
+    ) -> Admission {
+        if state.sealed || (kind == MessageKind::Call && state.refuses_calls()) {
+            return Admission::Closed;
+        }
+        if self.is_stop_queued() && kind == MessageKind::Cast && self.refuses_late_cast(state) {
             return Admission::Closed;
         }
         let to_leave = match if_full {
@@ -372,7 +412,7 @@ impl Header {
     }
 
     /// Increases `encoded_bytes` by the size of an item that is about to be queued.
-    fn charge(&self, item: ItemRef<'_>) {
+    pub(super) fn charge(&self, item: ItemRef<'_>) {
         let size = saturating_u32(item.encoded_size());
         self.encoded_bytes.fetch_add(size, Ordering::Relaxed);
     }
@@ -451,17 +491,19 @@ mod tests {
     fn messages_that_are_built_in_place_keep_their_order_and_the_limits() {
         let mailbox = Mailbox::new(NonZeroUsize::new(3).unwrap(), Overflow::Refuse);
         for number in 0..3 {
-            mailbox.push_in_place(|| number).unwrap();
+            mailbox
+                .push_in_place(MessageKind::Message, || number)
+                .unwrap();
         }
         assert_eq!(mailbox.high_water(), 3);
-        let refused = mailbox.push_in_place(|| 3);
+        let refused = mailbox.push_in_place(MessageKind::Message, || 3);
         assert!(matches!(refused, Err(PushError::Full(3))));
         for number in 0..3 {
             let taken = mailbox.take_first(|_| true);
             assert!(matches!(taken, Some(Incoming::Message(taken)) if taken == number));
         }
         mailbox.seal();
-        let refused = mailbox.push_in_place(|| 4);
+        let refused = mailbox.push_in_place(MessageKind::Message, || 4);
         assert!(matches!(refused, Err(PushError::Closed(4))));
     }
 }

@@ -40,8 +40,11 @@ pub(super) const STOP_QUEUED: u8 = 32;
 /// ended, the flag is only still set if its `init` did not succeed.
 pub(super) const UNAWAITED: u8 = 64;
 
+/// A flag of [`Header::pressure`]: another process gets the messages that this one leaves behind.
+pub(super) const INHERITED: u8 = 128;
+
 /// The flags that only share the byte of [`Header::pressure`], and ask for no exact length.
-pub(super) const NOT_PRESSURE: u8 = STOP_QUEUED | UNAWAITED;
+pub(super) const NOT_PRESSURE: u8 = STOP_QUEUED | UNAWAITED | INHERITED;
 
 /// The two parts of a mailbox, with the items `Q`.
 pub(crate) struct Shared<'a, Q: ?Sized> {
@@ -69,7 +72,7 @@ pub(crate) struct Header {
     pub(super) capacity: u32,
     /// Flags of the pending control requests.
     pub(super) control_flags: AtomicU8,
-    /// The flags from [`ROOM_WANTED`] to [`UNAWAITED`]. Written under the lock.
+    /// The flags from [`ROOM_WANTED`] to [`INHERITED`]. Written under the lock.
     pub(super) pressure: AtomicU8,
     /// The kind of the last message that the process took.
     pub(crate) last_kind: LastKind,

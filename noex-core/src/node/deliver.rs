@@ -389,6 +389,7 @@ impl LocalNode {
         }
         drop(relations);
         if effect == ExitEffect::Notify && process.parent() == Some(from) {
+            process.refuse_late_casts(&reason);
             process.mailbox().note_queued_stop();
         }
 
@@ -412,6 +413,16 @@ impl LocalNode {
                 false
             }
             ExitEffect::Notify => process.mailbox().push_exit(Exit::new(from, reason)),
+            // A refused cast may be what has failed the other process. This one is stopping anyway,
+            // and would lose its queued messages.
+            ExitEffect::End(reason)
+                if linked
+                    && !is_from_parent
+                    && reason != ExitReason::Killed
+                    && process.mailbox().has_refused_late_cast() =>
+            {
+                false
+            }
             ExitEffect::End(reason) => {
                 // The kill of one owned child must not kill its siblings.
                 let is_kill =
@@ -436,6 +447,14 @@ impl LocalNode {
     /// Returns `false` if the process is not running.
     pub fn post(&self, pid: Pid, info: Info) -> bool {
         self.process(pid).is_some_and(|process| process.post(info))
+    }
+
+    /// Lets `pid` accept casts while it stops, because another process gets what it leaves behind.
+    #[doc(hidden)]
+    pub fn mark_mail_inherited(&self, pid: Pid) {
+        if let Some(process) = self.process(pid) {
+            process.mailbox().mark_inherited();
+        }
     }
 
     /// Like [`post`](Self::post), but the process receives `info` before its queued messages.

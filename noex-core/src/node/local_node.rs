@@ -699,7 +699,7 @@ impl LocalNode {
         if let Some(hook) = self.0.exit_hook.get() {
             hook.process_ended(self, pid);
         }
-        let is_taken = self.notify_exit(pid, process.relations(), reason, failed);
+        let is_taken = self.notify_exit(process, reason, failed);
         if let Some(failed) = failed
             && !is_taken
         {

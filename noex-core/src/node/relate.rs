@@ -246,16 +246,16 @@ impl LocalNode {
         }
     }
 
-    /// Notifies all processes that have a relation with `pid` of its exit. Returns `true` if one of
-    /// them takes the `failed` exit.
+    /// Notifies all processes that have a relation with `process` of its exit. Returns `true` if one
+    /// of them takes the `failed` exit.
     pub(super) fn notify_exit(
         &self,
-        pid: Pid,
-        relations: &Mutex<Relations>,
+        process: &dyn AnyProcess,
         reason: &ExitReason,
         failed: Option<&FailedExit>,
     ) -> bool {
-        let mut relations = relations.lock();
+        let pid = process.pid();
+        let mut relations = process.relations().lock();
         let Some(notifications) = relations.end() else {
             return false;
         };
@@ -268,6 +268,11 @@ impl LocalNode {
             self.announce_end(pid, observers.map(|observer| observer.creation()));
         }
 
+        if *reason == ExitReason::Normal && process.is_server() {
+            for other in &notifications.links {
+                self.stop_linked_child(pid, *other);
+            }
+        }
         for (watcher, monitor) in notifications.watchers {
             self.send_down(watcher, pid, monitor, reason.clone());
         }
@@ -288,6 +293,24 @@ impl LocalNode {
             self.send_demonitor(pid, monitor, target);
         }
         is_taken
+    }
+
+    /// Asks `other` to stop if it is a child server of `parent`, and would ignore its normal exit.
+    fn stop_linked_child(&self, parent: Pid, other: Pid) {
+        let Some(child) = self.process(other) else {
+            return;
+        };
+        // The table of an entity decides when it stops.
+        if !child.is_server() || child.key().is_some() || child.parent() != Some(parent) {
+            return;
+        }
+        let relations = child.relations().lock();
+        let is_tied = relations.is_linked_to(parent) && !relations.is_trapping_exits();
+        drop(relations);
+        if is_tied {
+            child.mailbox().mark_lost_parent();
+            child.post(Info::Stop(ExitReason::Normal));
+        }
     }
 
     /// Like [`send_linked_exit`](Self::send_linked_exit). Returns `true` if the survivor takes the exit.

@@ -42,6 +42,14 @@ impl<T> Contained<T> {
         }
         Ok(())
     }
+
+    /// Drops the state of a server that has failed. A panic of its destructor is logged.
+    #[doc(hidden)]
+    pub fn drop_failed(mut self) {
+        if const { mem::needs_drop::<T>() } {
+            clear_failed_state(&mut self.0, type_name::<T>());
+        }
+    }
 }
 
 impl<T> Deref for Contained<T> {
@@ -87,6 +95,10 @@ pub(crate) fn drop_silently(place: &mut dyn Clear) {
 
 fn clear_state(place: &mut dyn Clear) -> Result<(), Panic> {
     dropping_state(|| clear_caught(place))
+}
+
+fn clear_failed_state(place: &mut dyn Clear, value: &str) {
+    dropping_state(|| drop_and_log(place, value));
 }
 
 fn clear_caught(place: &mut dyn Clear) -> Result<(), Panic> {

@@ -209,6 +209,7 @@ pub fn note_stop(reason: &ExitReason, has_terminate: bool) {
         return;
     };
 
+    process.refuse_late_casts(reason);
     let mailbox = process.mailbox();
     if let Some(failure) = own_failure(&*process, reason) {
         mailbox.change_exit_notes(|notes| {

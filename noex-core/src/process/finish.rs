@@ -162,7 +162,6 @@ pub(crate) fn fail_after_end(
     calls: Vec<Unanswered>,
     reason: &ExitReason,
 ) {
-    process.node().note_unanswered(&calls);
     let is_known = process.relations().lock().is_known;
     if is_known {
         let callers = calls.iter().filter_map(Unanswered::remote_node);

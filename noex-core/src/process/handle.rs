@@ -165,12 +165,13 @@ impl<M: Send + 'static> Process<M> {
     #[doc(hidden)]
     pub fn poll_push(
         &self,
+        kind: MessageKind,
         message: M,
         claim: &mut Option<RoomClaim>,
         cx: &Context<'_>,
     ) -> Result<(), PushError<M>> {
         let mailbox = self.mailbox();
-        let pushed = mailbox.push_in_turn(message, claim.as_ref());
+        let pushed = mailbox.push_in_turn(kind, message, claim.as_ref());
         if matches!(pushed, Err(PushError::Full(_))) {
             let node = Some(self.node());
             mailbox.as_any().wait_for_room(claim, cx.waker(), node);
@@ -207,6 +208,13 @@ impl ProcessHeader {
     #[inline]
     pub(crate) fn pid(&self) -> Pid {
         Pid::new(self.node.creation(), self.serial)
+    }
+
+    /// Takes no lock, and so knows no parent on another node.
+    #[inline]
+    pub(super) fn is_or_is_child_of(&self, pid: Pid) -> bool {
+        self.pid() == pid
+            || (self.origin.is_linked() && self.origin.parent(&self.node) == Some(pid))
     }
 
     #[inline]
@@ -282,7 +290,26 @@ impl dyn AnyProcess {
     }
 
     pub(crate) fn post(&self, info: Info) -> bool {
+        if let Info::Stop(reason) = &info {
+            self.refuse_late_casts(reason);
+        }
         self.mailbox().push_info(info)
+    }
+
+    /// Called before a request to stop with `reason` is queued. A server then refuses casts, unless
+    /// its next process would get them.
+    pub(crate) fn refuse_late_casts(&self, reason: &ExitReason) {
+        if !self.is_server() || self.key().is_some() {
+            return;
+        }
+        let kept = self.mailbox().kept();
+        if !kept.is_some_and(|kept| kept.is_kept_after(reason)) {
+            self.mailbox().refuse_late_casts();
+        }
+    }
+
+    pub(crate) fn is_server(&self) -> bool {
+        self.origin().process_type().server_type().is_some()
     }
 
     pub(crate) fn post_urgent(&self, info: Info) -> bool {
@@ -321,6 +348,7 @@ impl dyn AnyProcess {
         let edge = CallEdge::of_wait(self.addr());
         let (ended, observer, _guard) =
             ReplyFuture::with_edge(edge, self.node(), Wait::For(timeout), caller);
+        self.refuse_late_casts(&reason);
         if let Err(observer) = self.mailbox().stop(reason, observer) {
             observer.send_now(ExitReason::NoProcess);
         }

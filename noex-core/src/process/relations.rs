@@ -201,6 +201,10 @@ impl Relations {
         self.trap_exit = trap;
     }
 
+    pub(crate) const fn is_trapping_exits(&self) -> bool {
+        self.trap_exit
+    }
+
     /// Handles an exit signal. `Killed` can't be trapped, unless it came over a link.
     pub(crate) fn handle_exit(
         &mut self,

@@ -8,6 +8,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use noex_core::call::ReplyFuture;
+use noex_core::inspect::MessageKind;
 use noex_core::mailbox::{Incoming, Info, Overflow, PushError};
 use noex_core::process::{Process, Receiver, SpawnOptions};
 use noex_core::{CallError, Creation, ExitReason, LocalNode, ReplyTo, Signal, Target};
@@ -46,7 +47,8 @@ async fn senders_that_are_not_polled_do_not_use_up_the_wake_ups_of_others() {
     let mut claims: [_; 5] = Default::default();
     for (wake, claim) in wakes.iter().zip(&mut claims) {
         let waker = Waker::from(Arc::clone(wake));
-        let pushed = process.poll_push(1, claim, &Context::from_waker(&waker));
+        let pushed =
+            process.poll_push(MessageKind::Message, 1, claim, &Context::from_waker(&waker));
         assert!(matches!(pushed, Err(PushError::Full(1))));
     }
     go.send(()).unwrap();
@@ -70,16 +72,27 @@ async fn the_last_free_place_is_kept_for_senders_that_wait_until_each_claim_is_d
     mailbox.push(1).unwrap();
     assert!(mailbox.is_last_place_claimed());
     assert!(matches!(mailbox.push(2), Err(PushError::Full(2))));
-    assert!(matches!(mailbox.push_with(|| 2), Err(PushError::Full(2))));
+    assert!(matches!(
+        mailbox.push_with(MessageKind::Message, || 2),
+        Err(PushError::Full(2))
+    ));
     let cx = Context::from_waker(Waker::noop());
-    process.poll_push(3, &mut None, &cx).unwrap();
-    let refused = process.poll_push(4, &mut None, &cx);
+    process
+        .poll_push(MessageKind::Message, 3, &mut None, &cx)
+        .unwrap();
+    let refused = process.poll_push(MessageKind::Message, 4, &mut None, &cx);
     assert!(matches!(refused, Err(PushError::Full(4))));
 
     let process = spawn();
     drop(process.mailbox().claim_room());
-    process.mailbox().push_with(|| 1).unwrap();
-    process.mailbox().push_with(|| 2).unwrap();
+    process
+        .mailbox()
+        .push_with(MessageKind::Message, || 1)
+        .unwrap();
+    process
+        .mailbox()
+        .push_with(MessageKind::Message, || 2)
+        .unwrap();
 }
 
 #[tokio::test(start_paused = true)]

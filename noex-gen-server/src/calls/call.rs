@@ -179,8 +179,8 @@ where
     /// The timeout starts when you call `enqueue`. A reply that arrives in time remains available
     /// after the timeout has expired.
     ///
-    /// Unlike a cast, the call is cancelled if the future is dropped, as it is when the sender stops.
-    /// To prevent that, add [`outlive_sender`](QueuedCall::outlive_sender).
+    /// Dropping the future cancels the call, unless it is dropped by the exit of the server that has
+    /// it in its state or in a task.
     ///
     /// # Panics
     /// Panics if the call has already been polled and has sent its request.

@@ -1,4 +1,4 @@
-//! `Detached`: a queued call that stays open after its future was dropped.
+//! `Detached`: a queued call that stays open after the exit of its sender has dropped its future.
 //!
 //! The call is owned by its own waker, which its reply cell keeps until the reply arrives or the call
 //! times out. So it needs no task, and the sender needs no runtime.
@@ -64,7 +64,7 @@ impl Detached {
 }
 
 /// Logs the failure of a queued call whose future is gone.
-pub(super) fn report_unread_failure(node: Option<&LocalNode>, call: &Enqueued, error: &CallError) {
+fn report_unread_failure(node: Option<&LocalNode>, call: &Enqueued, error: &CallError) {
     // A handler has dropped the reply handle, or a durable sender has discarded its effects.
     if *error == CallError::ReplyDropped {
         return;

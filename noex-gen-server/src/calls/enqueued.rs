@@ -88,7 +88,7 @@ impl Enqueued {
 
     /// A request that was refused fails with the cause of that, instead of the `error` of its dropped
     /// reply handle.
-    pub(super) fn cause(&self, error: CallError) -> CallError {
+    fn cause(&self, error: CallError) -> CallError {
         match self.unsent.as_ref().and_then(|unsent| unsent.outcome.get()) {
             Some(Err(cause)) => cause.clone(),
             Some(Ok(())) | None => self.options.precise_timeout(error),
@@ -114,12 +114,8 @@ impl Unsent {
             // The reply handles that this effect drops only fail after it has set the outcome.
             let sent = match guard.deadline(&node) {
                 Some(deadline) => send(deadline.saturating_duration_since(Instant::now())),
-                None => {
-                    // The caller has given up, and has its own error. Asking for the reason lets
-                    // the node log a call that its sender's exit has cancelled.
-                    let _why = guard.skip_reason(&node);
-                    Ok(())
-                }
+                // The caller has given up, and has its own error.
+                None => Ok(()),
             };
             shared.get_or_init(|| sent);
         }));

@@ -3,12 +3,12 @@
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll};
 
 use noex_core::call::{OpenCall, ReplyFuture, is_dropped_by_exit};
-use noex_core::{CallError, LocalNode, NodeLocal, Wire};
+use noex_core::{CallError, NodeLocal, Wire};
 
-use super::detached::{Detached, report_unread_failure};
+use super::detached::Detached;
 use super::{AnyReply, Enqueued};
 
 /// A future that waits for the reply to a call that is already queued. Created by
@@ -22,14 +22,15 @@ use super::{AnyReply, Enqueued};
 /// request could not be queued, this future returns the reason, such as [`CallError::Full`].
 ///
 /// # Cancel safety
-/// Dropping the future cancels the call, unless you use [`outlive_sender`](Self::outlive_sender).
-/// The server skips the request if it is still queued. A server's exit drops the futures in its
-/// state and its tasks; if a call is skipped because of that, noex logs a warning.
+/// Dropping the future cancels the call, and the server skips the request if it is still queued.
+///
+/// The exit of a server cancels nothing: the calls in its state and its tasks are still handled, in
+/// order with its casts, and their replies are discarded. If such a call fails, noex logs a warning.
 #[must_use = "dropping a queued call cancels it; use a cast if you don't need the reply"]
 pub struct QueuedCall<R> {
     reply: Reply<R>,
     enqueued: Enqueued,
-    /// Keeps the call open, or notes its end. `None` once its result was returned.
+    /// Keeps the call open if its sender exits. `None` once its result was returned.
     on_drop: Option<fn(&mut Self)>,
 }
 
@@ -60,7 +61,7 @@ impl<R: Send + 'static> QueuedCall<R> {
         Self {
             reply: Reply::Wire(call.reply, ReplyFuture::take_reply),
             enqueued: call.enqueued,
-            on_drop: Some(Self::note_drop),
+            on_drop: Some(Self::keep_after_exit),
         }
     }
 
@@ -69,69 +70,18 @@ impl<R: Send + 'static> QueuedCall<R> {
         Self {
             reply: Reply::Local(call.reply),
             enqueued: call.enqueued,
-            on_drop: Some(Self::note_drop),
+            on_drop: Some(Self::keep_after_exit),
         }
     }
 
-    /// Lets the server handle the call even if this future is dropped, for example because the
-    /// sender stops, moves or goes idle. The reply is then discarded.
-    ///
-    /// # Delivery
-    /// At most once, in order with the sender's casts. The call is only skipped if it times out or
-    /// is refused, or if the connection between the two nodes is lost. A node that stops gracefully
-    /// waits for these calls, within its shutdown timeout. If the call fails after the future was
-    /// dropped, noex logs a warning.
-    ///
-    /// # Examples
-    /// ```
-    /// use noex::prelude::*;
-    ///
-    /// struct Tickets(u64);
-    ///
-    /// #[noex::server]
-    /// impl Tickets {
-    ///     fn init() -> Self {
-    ///         Self(0)
-    ///     }
-    ///
-    ///     #[call]
-    ///     fn next(&mut self) -> u64 {
-    ///         self.0 += 1;
-    ///         self.0
-    ///     }
-    /// }
-    ///
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let _node = Node::start_local().await;
-    /// let tickets = Tickets::start(()).await?;
-    /// drop(tickets.next().enqueue().outlive_sender());
-    /// assert_eq!(tickets.next().await?, 2);
-    /// # Ok(())
-    /// # }
-    /// ```
-    pub fn outlive_sender(mut self) -> Self {
+    #[cold]
+    fn keep_after_exit(&mut self) {
+        if !is_dropped_by_exit() {
+            return;
+        }
         if let Some(call) = self.reply.open_call() {
             call.delay_node_stop();
         }
-        self.on_drop = Some(Self::detach);
-        self
-    }
-
-    /// Lets the node log a call that is lost because its sender exits.
-    #[cold]
-    fn note_drop(&mut self) {
-        if let Some(call) = self.reply.open_call() {
-            call.note_cancellation(self.enqueued.server_name());
-        } else if is_dropped_by_exit()
-            && let Some(error) = self.reply.failure()
-        {
-            let error = self.enqueued.cause(error);
-            report_unread_failure(LocalNode::current().as_ref(), &self.enqueued, &error);
-        }
-    }
-
-    fn detach(&mut self) {
         let reply = match &mut self.reply {
             Reply::Wire(reply, _) => without_caller(reply.take()),
             Reply::Local(reply) => without_caller(reply.take()),
@@ -176,19 +126,6 @@ impl<R: Send + 'static> Reply<R> {
                 Poll::Ready(Err(error)) => Poll::Ready(Err(error)),
                 Poll::Pending => Poll::Pending,
             },
-        }
-    }
-
-    /// Returns the error of a call that is over, without decoding a reply.
-    fn failure(&mut self) -> Option<CallError> {
-        let cx = Context::from_waker(Waker::noop());
-        let replied = match self {
-            Self::Wire(reply, _) => AnyReply::poll_replied(reply, &cx, &mut None),
-            Self::Local(reply) => AnyReply::poll_replied(reply, &cx, &mut None),
-        };
-        match replied {
-            Poll::Ready(Err(error)) => Some(error),
-            Poll::Ready(Ok(())) | Poll::Pending => None,
         }
     }
 

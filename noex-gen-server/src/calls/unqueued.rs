@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use noex_core::call::{CallGuard, CallKind};
+use noex_core::inspect::MessageKind;
 use noex_core::mailbox::{PushError, RoomClaim};
 use noex_core::process::Process;
 use noex_core::{CallError, Pid, TraceContext};
@@ -68,7 +69,7 @@ impl<S: GenServer> AnyUnqueued for Unqueued<S> {
         let request = Self::take(self);
         let process = &self.process;
         let claim = &mut self.claim;
-        let (request, outcome) = match process.poll_push(request, claim, cx) {
+        let (request, outcome) = match process.poll_push(MessageKind::Call, request, claim, cx) {
             Ok(()) => return Poll::Ready(Ok(())),
             Err(PushError::Full(request)) => (request, Poll::Pending),
             Err(PushError::Closed(request)) => match process.mailbox().poll_refusal(claim, cx) {
@@ -122,10 +123,10 @@ pub(crate) fn push<S: GenServer>(
     let mailbox = process.mailbox();
     let pushed = match TraceContext::current() {
         trace if can_wait && mailbox.may_be_claimed() => {
-            mailbox.push_in_turn(Request::call(call, guard, trace), None)
+            mailbox.push_in_turn(MessageKind::Call, Request::call(call, guard, trace), None)
         }
-        None => mailbox.push_with(|| Request::Call(call, guard)),
-        trace => Request::call(call, guard, trace).push_traced(mailbox),
+        None => mailbox.push_with(MessageKind::Call, || Request::Call(call, guard)),
+        trace => Request::call(call, guard, trace).push_traced(MessageKind::Call, mailbox),
     };
     match pushed {
         Ok(()) => None,

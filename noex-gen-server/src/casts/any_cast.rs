@@ -4,6 +4,7 @@ use std::any::type_name;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use noex_core::inspect::MessageKind;
 use noex_core::mailbox::{PushError, RoomClaim};
 use noex_core::process::Process;
 use noex_core::{CallError, Encoded, LocalNode, Target, TraceContext, codec};
@@ -111,7 +112,8 @@ pub(crate) enum Push<'a, 'b> {
 pub(crate) trait AnyProcess {
     fn node(&self) -> &LocalNode;
     fn is_current(&self) -> bool;
-    fn is_sealed(&self) -> bool;
+    /// Whether the server is stopping or has ended, and takes no cast of the running code.
+    fn refuses_cast(&self) -> bool;
     fn is_refusing(&self) -> bool;
     fn is_last_place_claimed(&self) -> bool;
     fn claim_room(&self) -> RoomClaim;
@@ -126,8 +128,8 @@ impl<M: Send + 'static> AnyProcess for Process<M> {
         self.is_current()
     }
 
-    fn is_sealed(&self) -> bool {
-        self.mailbox().is_sealed()
+    fn refuses_cast(&self) -> bool {
+        self.mailbox().refuses_cast()
     }
 
     fn is_refusing(&self) -> bool {
@@ -273,7 +275,9 @@ impl<S: GenServer> AnyCast for Addressed<'_, S> {
         let process = self.outgoing.process();
         let pushed = match how {
             Push::Now => push_request(process, message),
-            Push::OrWait(claim, cx) => process.poll_push(request_of(message), claim, cx),
+            Push::OrWait(claim, cx) => {
+                process.poll_push(MessageKind::Cast, request_of(message), claim, cx)
+            }
             Push::Accepted => process.mailbox().push_accepted(request_of(message)),
         };
         self.outgoing.keep_refused(pushed)
@@ -366,8 +370,8 @@ pub(super) fn push_request<S: GenServer>(
 ) -> Result<(), PushError<Request<S>>> {
     let mailbox = process.mailbox();
     match TraceContext::current() {
-        None => mailbox.push_with(|| Request::Cast(message)),
-        trace => Request::cast(message, trace).push_traced(mailbox),
+        None => mailbox.push_with(MessageKind::Cast, || Request::Cast(message)),
+        trace => Request::cast(message, trace).push_traced(MessageKind::Cast, mailbox),
     }
 }
 
@@ -379,7 +383,7 @@ pub(super) fn push_in_turn<S: GenServer>(
 ) -> Result<(), PushError<Request<S>>> {
     let mailbox = process.mailbox();
     if mailbox.may_be_claimed() {
-        mailbox.push_in_turn(request_of(message), None)
+        mailbox.push_in_turn(MessageKind::Cast, request_of(message), None)
     } else {
         push_request(process, message)
     }

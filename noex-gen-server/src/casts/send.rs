@@ -4,6 +4,7 @@ use std::any::type_name;
 use std::task::Context;
 
 use noex_core::explorer::IS_BUILT;
+use noex_core::inspect::MessageKind;
 use noex_core::mailbox::{PushError, RoomClaim};
 use noex_core::process::Process;
 use noex_core::{CallError, LocalNode, Target, TraceContext, effects};
@@ -59,7 +60,7 @@ pub(crate) fn try_push<S: GenServer>(
     cx: Option<&Context<'_>>,
 ) -> Result<(), CastError<S::Cast>> {
     let pushed = match cx {
-        Some(cx) => process.poll_push(request_of(message), claim, cx),
+        Some(cx) => process.poll_push(MessageKind::Cast, request_of(message), claim, cx),
         None => push_in_turn(process, message),
     };
     match pushed {
@@ -127,7 +128,7 @@ fn next_place(cast: &mut dyn AnyCast) -> Result<Place, CallError> {
         // leave the cast to the table.
         let place = cast.route()?;
         if matches!(place, Place::Local)
-            && cast.process().is_sealed()
+            && cast.process().refuses_cast()
             && let Some(id) = cast.to().as_entity()
         {
             let node = cast.process().node().clone();

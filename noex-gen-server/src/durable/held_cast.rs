@@ -83,7 +83,7 @@ fn checked_place(cast: &mut dyn AnyCast, mode: Mode, if_exists: bool) -> Result<
 /// Fails if a mailbox of this node would refuse a cast now. A held cast that passes this check is
 /// queued later even if the mailbox has become full by then.
 fn check_room(cast: &mut dyn AnyCast, mode: Mode) -> Result<(), CallError> {
-    while cast.process().is_sealed() {
+    while cast.process().refuses_cast() {
         if !cast.follow_name() {
             return Err(CallError::NoProcess);
         }

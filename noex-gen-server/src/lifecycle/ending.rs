@@ -1,6 +1,7 @@
 //! What a server leaves behind when it ends: its mailbox, and its state if it moves. This is not
 //! part of the public API.
 
+use std::any::Any;
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
@@ -19,7 +20,6 @@ use crate::durable::{is_durable, is_wake_up};
 use crate::hosting::mail::{Item, Mail, Unencoded};
 use crate::hosting::moving::{State, StopRequest};
 use crate::hosting::server_process::ServerProcess;
-use crate::lifecycle::kept_mailbox;
 use crate::{Context, GenServer, Request};
 
 pub use noex_core::is_internal;
@@ -291,6 +291,7 @@ pub(crate) trait AnyServer {
     fn has_progressed(&self) -> bool;
     fn activity(&self) -> Activity;
     fn take_seat(&self) -> Option<Seat>;
+    fn inbox(&mut self) -> &mut dyn Any;
     /// Seals the mailbox, and moves all of its items to `items`.
     fn take_all(&mut self, items: &mut Vec<Item>);
 }
@@ -316,6 +317,10 @@ impl<S: GenServer> AnyServer for Stateless<'_, S> {
 
     fn take_seat(&self) -> Option<Seat> {
         self.cx.take_seat()
+    }
+
+    fn inbox(&mut self) -> &mut dyn Any {
+        self.inbox
     }
 
     fn take_all(&mut self, items: &mut Vec<Item>) {
@@ -396,11 +401,19 @@ impl Seat {
     fn leave_kept(&self, ending: &mut Ending<'_>) {
         let pid = self.lock().pid.expect("the seat is occupied");
         if let Some(kept) = self.kept() {
-            kept_mailbox::hand_over(&kept, pid, ending);
+            kept.hand_over(pid, ending.reason, ending.server.inbox());
         }
     }
 
+    /// Returns `true` if a clone of the seat gets the messages that its process leaves behind.
+    fn has_owner(&self) -> bool {
+        Arc::strong_count(&self.0) > 1
+    }
+
     fn pass_mail_to(&self, node: &LocalNode, pid: Pid) {
+        if self.has_owner() {
+            node.mark_mail_inherited(pid);
+        }
         let mail = {
             let mut remains = self.lock();
             remains.pid = Some(pid);
@@ -430,7 +443,7 @@ impl ExitHook for () {
 
         // Without an owner of the seat, the calls fail with the exit reason.
         if let Some(seat) = seat
-            && Arc::strong_count(&seat.0) > 1
+            && seat.has_owner()
         {
             let has_progressed = ending.has_progressed();
             ending.take();

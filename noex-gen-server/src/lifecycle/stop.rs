@@ -23,6 +23,10 @@ const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 /// A future that asks a server to stop after handling the messages that were already sent to it,
 /// and waits for it to exit. Created by [`GenServer::stop`].
 ///
+/// Once the request is queued, the server refuses casts from its node with
+/// [`CastError::NoProcess`](crate::CastError::NoProcess), unless its next process gets them, as that of
+/// an entity or a permanent child does. Its later casts to itself end with it, like its timers.
+///
 /// # Errors
 /// * [`CallError::NoProcess`] if the server had already exited.
 /// * [`CallError::Exited`] with the exit reason, if the server failed instead of stopping cleanly,

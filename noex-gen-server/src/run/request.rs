@@ -5,7 +5,9 @@ use std::fmt;
 
 use noex_core::TraceContext;
 use noex_core::call::CallGuard;
+use noex_core::inspect::MessageKind;
 use noex_core::mailbox::{Mailbox, PushError};
+use noex_core::process::KeptMessage;
 use tokio::time::Instant;
 
 use crate::GenServer;
@@ -56,8 +58,12 @@ impl<S: GenServer> Request<S> {
 
     /// Queues the request. Not inlined, to keep the code for requests without a trace small.
     #[inline(never)]
-    pub(crate) fn push_traced(self, mailbox: &Mailbox<Self>) -> Result<(), PushError<Self>> {
-        mailbox.push(self)
+    pub(crate) fn push_traced(
+        self,
+        kind: MessageKind,
+        mailbox: &Mailbox<Self>,
+    ) -> Result<(), PushError<Self>> {
+        mailbox.push_as(kind, self)
     }
 
     pub(crate) fn into_plain(self) -> Plain<S::Call, S::Cast> {
@@ -91,6 +97,12 @@ impl<S: GenServer> Request<S> {
 
     pub(crate) fn is_call(&self) -> bool {
         self.guard().is_some()
+    }
+}
+
+impl<S: GenServer> KeptMessage for Request<S> {
+    fn call_guard(&self) -> Option<CallGuard> {
+        self.guard()
     }
 }
 

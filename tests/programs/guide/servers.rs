@@ -24,8 +24,8 @@ impl Price {
     }
 
     #[continue_]
-    fn set_up(&mut self, cx: &mut Context<Self>) {
-        cx.trap_exit(true); // lets `clean_up` run when a supervisor stops this server
+    fn set_up(&mut self) {
+        println!("the price starts at {}", self.cents);
     }
 
     #[terminate]
@@ -71,7 +71,7 @@ impl Price {
     fn milk_price(&self, reply: ReplyTo<u64>, cx: &mut Context<Self>) {
         let milk = Price::at("milk");
         let call = milk.get().timeout(Duration::MAX).deadline(cx.deadline());
-        let answer = call.enqueue().outlive_sender();
+        let answer = call.enqueue();
         cx.spawn(async move {
             match answer.await {
                 Ok(cents) => reply.send(cents),
@@ -83,7 +83,7 @@ impl Price {
     #[cast]
     fn take_over_milk(&self, cx: &mut Context<Self>) -> anyhow::Result<()> {
         let milk = Price::at("milk");
-        let answer = milk.get().enqueue().outlive_sender();
+        let answer = milk.get().enqueue();
         milk.set(0)?; // handled after `get`
 
         let current = self.cents;
@@ -366,7 +366,6 @@ async fn limited_pool() -> anyhow::Result<()> {
 async fn supervisors() -> anyhow::Result<()> {
     let pool = PartitionSupervisor::new("workers").queue_capacity(1_000.try_into()?);
     pool.builder(|_index| Price::start(100))
-        .keep_mailboxes()
         .intensity(1_000, Duration::from_secs(5)) // each bad item is a restart
         .shutdown(Shutdown::Unlimited) // instead of 5 s for each worker
         .start()

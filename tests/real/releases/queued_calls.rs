@@ -35,15 +35,11 @@ struct Sender;
 #[noex::server]
 impl Sender {
     /// Keeps the stage busy, and sends it a call and a cast.
-    fn init(first: u32, outlives: bool, cx: &mut Context<Self>) -> Self {
+    fn init(first: u32, cx: &mut Context<Self>) -> Self {
         let stage = Stage::at(Global("front"));
         stage.pass(first, Duration::from_secs(2)).unwrap();
         let call = stage.print(first + 1).timeout(TIMEOUT).enqueue();
-        cx.spawn(if outlives {
-            call.outlive_sender()
-        } else {
-            call
-        });
+        cx.spawn(call);
         stage.pass(first + 2, Duration::ZERO).unwrap();
         Self
     }
@@ -51,7 +47,7 @@ impl Sender {
 
 #[tokio::test]
 #[ignore = "needs the latest release: `scripts/releases.sh node`"]
-async fn contract_c98_a_queued_call_to_the_latest_release_outlives_its_sender_or_is_logged() {
+async fn contract_c98_a_queued_call_to_the_latest_release_outlives_its_sender() {
     let node = Node::start(config("t")).await.unwrap();
     let old = Release::latest()
         .program()
@@ -64,17 +60,16 @@ async fn contract_c98_a_queued_call_to_the_latest_release_outlives_its_sender_or
         .spawn();
     let is_running = async || Stage::at(Global("front")).print(0).await.is_ok();
     eventually("the stage runs", is_running).await;
-    let warnings = || node.local().event_count(EventKind::CastsUnhandled);
 
-    let sender = Sender::start((1, false)).await.unwrap();
+    let sender = Sender::start(1).await.unwrap();
     sender.stop().await.unwrap();
-    eventually("the skipped call is logged", async || warnings() == 1).await;
-
-    Sender::start((4, true)).await.unwrap();
-    node.stop().await;
     let handled = || old.output().lines_with(&["handled"]);
-    eventually("the last cast is handled", async || handled().len() >= 6).await;
-    let expected = [0, 1, 3, 4, 5, 6].map(|number| format!("handled {number}"));
+    eventually("the cast is handled", async || handled().len() >= 4).await;
+
+    Sender::start(4).await.unwrap();
+    node.stop().await;
+    eventually("the last cast is handled", async || handled().len() >= 7).await;
+    let expected = [0, 1, 2, 3, 4, 5, 6].map(|number| format!("handled {number}"));
     assert_eq!(handled(), expected);
-    assert_eq!(warnings(), 1);
+    assert_eq!(node.local().event_count(EventKind::CastsUnhandled), 0);
 }

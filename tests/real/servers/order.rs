@@ -102,11 +102,13 @@ async fn contract_c98_queued_calls_outlive_a_node_that_stops_while_their_server_
         .within(async {
             let pause = ProbeCast::Pause(Duration::from_millis(500), noex::Bytes::new());
             Probe::cast(probe, pause).unwrap();
+            let mut calls = Vec::new();
             for number in (0..10).step_by(2) {
                 let call = Probe::call(probe, |reply| ProbeCall::Note(number, reply));
-                drop(call.timeout(TIMEOUT).enqueue().outlive_sender());
+                calls.push(call.timeout(TIMEOUT).enqueue());
                 Probe::cast(probe, ProbeCast::Note(number + 1)).unwrap();
             }
+            noex::prelude::Agent::start(|| calls).await.unwrap();
         })
         .await;
     sender.stop().await;

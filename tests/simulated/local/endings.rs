@@ -373,7 +373,7 @@ fn dropped_casts(log: &Log) -> Vec<Option<u64>> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_line_counts_the_casts_that_come_after_a_request_to_stop() {
+async fn a_call_behind_a_request_to_stop_fails_with_the_exit_and_a_cast_is_refused() {
     let (log, _guard) = Log::start();
     let _node = Node::start_local().await;
     let server = Slow::start(()).await.unwrap();
@@ -391,8 +391,8 @@ async fn one_line_counts_the_casts_that_come_after_a_request_to_stop() {
     let (stopped, pinged, accepted) = tokio::join!(biased; server.stop(), server.ping(), send);
     stopped.unwrap();
     assert_eq!(pinged, Err(CallError::Exited(ExitReason::Normal)));
-    assert!(accepted > 100);
-    assert_eq!(dropped_casts(&log), [Some(accepted)]);
+    assert_eq!(accepted, 0);
+    assert_eq!(dropped_casts(&log), []);
 }
 
 #[tokio::test(start_paused = true)]

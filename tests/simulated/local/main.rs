@@ -14,6 +14,8 @@ mod recipients;
 mod adapted;
 mod queued_calls;
 mod stopped_senders;
+mod late_casts;
+mod linked_children;
 mod pools;
 mod next_free;
 mod pool_capacity;

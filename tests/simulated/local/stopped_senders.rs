@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use noex::gen_server::QueuedCall;
 use noex::prelude::*;
+use noex::process::LocalNode;
 use noex::testing::{TestCluster, cluster, cluster_with_seed};
 use noex_testkit::quick_or_thorough;
 use serde::{Deserialize, Serialize};
-use test_servers::log::{Log, field};
+use test_servers::log::Log;
 use tokio::time::{Instant, sleep};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -58,7 +59,6 @@ impl Journal {
 /// How a sender makes its calls, and where it keeps them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 enum Way {
-    Outliving,
     InTask,
     InState,
     InCancelledTask,
@@ -84,7 +84,6 @@ impl Sender {
         let journal = Journal::at(Global("journal"));
         for number in (0..10).step_by(2) {
             let call = match way {
-                Way::Outliving => journal.write(number).enqueue().outlive_sender(),
                 Way::Unanswered => journal.keep().enqueue(),
                 Way::InTask | Way::InState | Way::InCancelledTask => {
                     journal.write(number).enqueue()
@@ -104,6 +103,24 @@ impl Sender {
 
     #[cast]
     fn answered(&self, _reply: Result<(), CallError>) {}
+
+    #[cast]
+    fn crash(&self) {
+        panic!("on purpose");
+    }
+
+    #[cast]
+    fn cancel_and_stop(&mut self, cx: &mut Context<Self>) -> Flow {
+        self.calls.clear();
+        let call = Journal::at(Global("journal")).write(100).enqueue();
+        cx.exit(cx.spawn(call), ExitReason::Shutdown);
+        Flow::Stop(ExitReason::Normal)
+    }
+}
+
+/// Keeps the calls that a test has sent in its state.
+async fn keeper(calls: Vec<QueuedCall<()>>) -> ServerRef<Agent<Vec<QueuedCall<()>>>> {
+    Agent::start(|| calls).await.unwrap()
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -111,6 +128,9 @@ enum Stop {
     Graceful,
     Idle,
     Node,
+    Crash,
+    Kill,
+    AfterCancelling,
 }
 
 /// Lets a sender on `a` send to a journal on `home`, which is `busy` for this long. Returns what the
@@ -130,8 +150,16 @@ async fn send_and_stop(home: &str, busy: Duration, way: Way, stop: Stop) -> Vec<
         let sender = Sender::start(0).await.unwrap();
         sender.send(way).await.unwrap();
         sleep(100 * MILLISECOND).await;
-        if stop == Stop::Graceful {
-            sender.stop().await.unwrap();
+        match stop {
+            Stop::Graceful => sender.stop().await.unwrap(),
+            Stop::Crash => sender.crash().unwrap(),
+            Stop::Kill => {
+                let node = LocalNode::current().unwrap();
+                node.exit(node.pid(), sender.pid(), ExitReason::Killed)
+                    .unwrap();
+            }
+            Stop::AfterCancelling => sender.cancel_and_stop().unwrap(),
+            Stop::Idle | Stop::Node => {}
         }
     };
     net.run_on("a", send).await;
@@ -148,13 +176,13 @@ async fn send_and_stop(home: &str, busy: Duration, way: Way, stop: Stop) -> Vec<
     numbers
 }
 
-/// The node of the journal, how long it is busy, and how the sender stops.
-const CASES: [(&str, Duration, Stop); 5] = [
-    ("a", Duration::from_secs(3), Stop::Graceful),
-    ("b", Duration::from_secs(3), Stop::Graceful),
-    ("a", Duration::from_secs(3), Stop::Idle),
-    ("b", Duration::from_secs(3), Stop::Idle),
-    ("b", Duration::from_millis(900), Stop::Node),
+/// The node of the journal, and how the sender stops.
+const CASES: [(&str, Stop); 5] = [
+    ("a", Stop::Graceful),
+    ("b", Stop::Graceful),
+    ("a", Stop::Idle),
+    ("b", Stop::Idle),
+    ("b", Stop::Node),
 ];
 
 fn warnings(log: &Log) -> Vec<String> {
@@ -162,38 +190,44 @@ fn warnings(log: &Log) -> Vec<String> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn contract_c98_a_queued_call_can_outlive_its_sender() {
+async fn c101_queued_calls_run_after_their_sender_has_stopped() {
     let (log, _guard) = Log::start();
-    for (home, _, stop) in CASES {
-        let numbers = send_and_stop(home, 3 * SECOND, Way::Outliving, stop).await;
-        assert_eq!(numbers, Vec::from_iter(0..10), "{home} {stop:?}");
+    for way in [Way::InTask, Way::InState] {
+        for (home, stop) in CASES {
+            let numbers = send_and_stop(home, 3 * SECOND, way, stop).await;
+            assert_eq!(numbers, Vec::from_iter(0..10), "{way:?} {home} {stop:?}");
+        }
     }
     assert_eq!(warnings(&log), [""; 0]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn contract_c98_a_stop_that_skips_queued_calls_is_logged() {
+async fn c101_queued_calls_run_like_casts_after_their_sender_has_failed() {
     for way in [Way::InTask, Way::InState] {
-        for (home, busy, stop) in CASES {
-            let (log, _guard) = Log::start();
-            let numbers = send_and_stop(home, busy, way, stop).await;
-            assert_eq!(numbers, [1, 3, 5, 7, 9], "{way:?} {home} {stop:?}");
-
-            let lines = warnings(&log);
-            let counts = lines.iter().map(|line| field(line, "count").unwrap());
-            assert_eq!(counts.sum::<u64>(), 5, "{way:?} {home} {stop:?}: {lines:?}");
-            assert!(lines.len() <= 2, "repeats are merged: {lines:?}");
-            assert!(lines[0].contains("Sender") && lines[0].contains("Journal"));
+        for stop in [Stop::Crash, Stop::Kill] {
+            let numbers = send_and_stop("b", 3 * SECOND, way, stop).await;
+            assert_eq!(numbers, Vec::from_iter(0..10), "{way:?} {stop:?}");
         }
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn calls_that_were_handled_or_cancelled_on_purpose_cause_no_warning() {
+async fn c101_a_queued_call_that_is_dropped_on_purpose_is_cancelled() {
     let (log, _guard) = Log::start();
-    for (home, busy, stop) in CASES {
+    for (home, stop) in CASES {
+        let numbers = send_and_stop(home, 3 * SECOND, Way::InCancelledTask, stop).await;
+        assert_eq!(numbers, [1, 3, 5, 7, 9], "{home} {stop:?}");
+    }
+    let numbers = send_and_stop("a", 3 * SECOND, Way::InState, Stop::AfterCancelling).await;
+    assert_eq!(numbers, [1, 3, 5, 7, 9]);
+    assert_eq!(warnings(&log), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_whose_reply_handle_is_dropped_after_its_sender_has_stopped_causes_no_warning() {
+    let (log, _guard) = Log::start();
+    for (home, stop) in [("a", Stop::Graceful), ("b", Stop::Idle)] {
         send_and_stop(home, Duration::ZERO, Way::Unanswered, stop).await;
-        send_and_stop(home, busy, Way::InCancelledTask, stop).await;
     }
     assert_eq!(warnings(&log), [""; 0]);
 }
@@ -201,32 +235,54 @@ async fn calls_that_were_handled_or_cancelled_on_purpose_cause_no_warning() {
 #[tokio::test(start_paused = true)]
 async fn a_call_that_outlives_its_sender_is_logged_if_it_times_out_or_is_refused() {
     let (log, _guard) = Log::start();
-    let numbers = send_and_stop("b", 6 * SECOND, Way::Outliving, Stop::Graceful).await;
+    let numbers = send_and_stop("b", 6 * SECOND, Way::InTask, Stop::Graceful).await;
     assert_eq!(numbers, [1, 3, 5, 7, 9]);
     assert!(warnings(&log)[0].contains("queued call failed"));
 
     let (log, _guard) = Log::start();
     let _node = Node::start_local().await;
-    let refused = || Journal::at("none").write(0).enqueue().outlive_sender();
+    let refused = || Journal::at("none").write(0).enqueue();
     assert_eq!(refused().await, Err(CallError::NoProcess));
     assert_eq!(warnings(&log), [""; 0]);
-    drop(refused());
+    keeper(vec![refused()]).await.stop().await.unwrap();
     assert_eq!(warnings(&log).len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_call_without_a_timeout_does_not_keep_its_node_from_stopping() {
-    let (log, _guard) = Log::start();
+async fn c101_an_unanswered_call_delays_the_stop_of_its_node_by_five_seconds_at_most() {
+    for (home, limit) in [("a", SECOND), ("b", 6 * SECOND)] {
+        let (log, _guard) = Log::start();
+        let net = cluster(2).await;
+        let journal = net.run_on(home, Journal::start(0)).await.unwrap();
+        let call = journal.keep().timeout(Duration::MAX);
+        net.run_on("a", async { keeper(vec![call.enqueue()]).await })
+            .await;
+
+        let began = Instant::now();
+        net.stop("a").await;
+        assert!(began.elapsed() < limit, "{home}: {:?}", began.elapsed());
+        if home == "b" {
+            assert!(warnings(&log)[0].contains("node stops before its queued calls are answered"));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn c101_a_stopping_node_waits_for_a_hundred_queued_calls_that_make_progress() {
     let net = cluster(2).await;
     let journal = net.run_on("b", Journal::start(0)).await.unwrap();
-    let call = journal.keep().timeout(Duration::MAX);
-    net.run_on("a", async { drop(call.enqueue().outlive_sender()) })
-        .await;
-
-    let began = Instant::now();
+    let send = async {
+        let mut calls = Vec::new();
+        for number in 0..100 {
+            journal.pause(70 * MILLISECOND).unwrap();
+            calls.push(journal.write(number).timeout(60 * SECOND).enqueue());
+        }
+        keeper(calls).await;
+    };
+    net.run_on("a", send).await;
     net.stop("a").await;
-    assert!(began.elapsed() < 16 * SECOND);
-    assert!(warnings(&log)[0].contains("node stops before its queued calls are answered"));
+    let numbers = net.run_on("b", journal.take()).await.unwrap();
+    assert_eq!(numbers, Vec::from_iter(0..100));
 }
 
 #[tokio::test(start_paused = true)]
@@ -235,7 +291,8 @@ async fn the_calls_of_a_lost_node_are_skipped() {
     let journal = net.run_on("b", Journal::start(0)).await.unwrap();
     let send = async {
         journal.pause(3 * SECOND).unwrap();
-        drop(journal.write(0).enqueue().outlive_sender());
+        let sender = keeper(vec![journal.write(0).enqueue()]).await;
+        sender.stop().await.unwrap();
         journal.note(1).unwrap();
         sleep(SECOND).await;
     };
@@ -255,31 +312,25 @@ impl Clerk {
     }
 
     #[cast]
-    fn send_and_stop(&mut self, outlives: bool, cx: &mut Context<Self>) -> Flow {
+    fn send_and_stop(&mut self, cx: &mut Context<Self>) -> Flow {
         self.0 += 1;
         let call = Journal::at("journal").write(self.0).enqueue();
-        cx.spawn(if outlives {
-            call.outlive_sender()
-        } else {
-            call
-        });
+        cx.spawn(call);
         Flow::Stop(ExitReason::Normal)
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_call_that_waits_for_a_commit_outlives_its_sender_or_is_logged() {
+async fn a_call_that_waits_for_a_commit_outlives_its_sender() {
     let (log, _guard) = Log::start();
     let net = noex::testing::node().await;
     net.set_store_write_time(100 * MILLISECOND);
     Clerk::host(()).await.unwrap();
     let journal = Journal::start(0).name("journal").await.unwrap();
-    for (outlives, expected) in [(true, vec![1]), (false, vec![])] {
-        Clerk::of(0).send_and_stop(outlives).unwrap();
-        sleep(3 * SECOND).await;
-        assert_eq!(journal.take().await.unwrap(), expected);
-        assert_eq!(warnings(&log).len(), usize::from(!outlives));
-    }
+    Clerk::of(0).send_and_stop().unwrap();
+    sleep(3 * SECOND).await;
+    assert_eq!(journal.take().await.unwrap(), [1]);
+    assert_eq!(warnings(&log), [""; 0]);
 }
 
 async fn host_journals(net: &TestCluster, node: &str) {
@@ -306,17 +357,19 @@ async fn contract_c98_no_queued_call_is_skipped_while_its_sender_and_its_server_
 
         // The node stops with backlogs, and the last messages are sent while it does.
         let send = async {
+            let mut calls = Vec::new();
             for number in (0..60).step_by(2) {
                 for key in 0..4 {
                     let entity = Journal::of(key);
                     let child = Journal::at(Global(format!("journal-{key}")));
-                    drop(entity.write(number).enqueue().outlive_sender());
-                    drop(child.write(number).enqueue().outlive_sender());
+                    calls.push(entity.write(number).enqueue());
+                    calls.push(child.write(number).enqueue());
                     entity.note(number + 1).unwrap();
                     child.note(number + 1).unwrap();
                 }
                 sleep(MILLISECOND * (seed % 3) as u32).await;
             }
+            keeper(calls).await;
         };
         let stop_other = async {
             sleep(MILLISECOND * (seed * 7 % 100) as u32).await;

@@ -12,7 +12,7 @@ use super::handle::Failure;
 use super::reply_cell::{ANSWERED, CALLER_DONE, ENCODED, EXPIRED, FAILED, PINNED, ReplyCell};
 use crate::call::CallError;
 use crate::codec::Payload;
-use crate::id::{CallRef, Creation};
+use crate::id::Creation;
 use crate::sync::Ordering;
 
 /// The reply to a call.
@@ -57,11 +57,6 @@ impl<R> ReplyReceiver<R> {
     #[inline]
     pub(in crate::call) const fn cell(&self) -> Option<&'static ReplyCell> {
         self.side.0
-    }
-
-    /// Returns the number of the call, if its handle was encoded.
-    pub(in crate::call) fn encoded_as(&self) -> Option<CallRef> {
-        self.side.encoded_as()
     }
 
     /// Takes the reply, if there is one. The caller is done with the cell after that.
@@ -111,12 +106,6 @@ impl CallerSide {
             replace_waker(cell, word, caller);
         }
         Poll::Pending
-    }
-
-    fn encoded_as(&self) -> Option<CallRef> {
-        let cell = self.0?;
-        let (_node, call) = *cell.exported(cell.word.load(Ordering::Acquire))?;
-        Some(call)
     }
 
     /// If the call has a reply, gives up the cell, and returns it with its flags.

@@ -259,15 +259,10 @@ impl LocalNode {
     pub(in crate::node) fn deliver_answer(&self, from: Creation, answer: Signal) {
         match answer {
             Signal::Reply { call, body } => {
-                if !self.handle_step(from, call, Step::Answered(Answer::Reply(body))) {
-                    self.note_late_answer(call, None);
-                }
+                self.handle_step(from, call, Step::Answered(Answer::Reply(body)));
             }
             Signal::CallFailed { call, error } => {
-                let failed = Step::Answered(Answer::Failed(error.clone()));
-                if !self.handle_step(from, call, failed) {
-                    self.note_late_answer(call, Some(&error));
-                }
+                self.handle_step(from, call, Step::Answered(Answer::Failed(error)));
             }
             Signal::CallMoved { call, to } => {
                 if !self.handle_step(from, call, Step::Moved(to)) {

@@ -87,7 +87,6 @@ impl LocalNode {
     #[doc(hidden)]
     pub fn end_tasks_of(&self, owner: Pid, mut tasks: Vec<Pid>) {
         tasks.retain(|task| self.is_alive(*task));
-        // This comes first, so that a task that ends can tell that its owner is the cause.
         if !tasks.is_empty()
             && let Some(process) = self.process(owner)
         {
@@ -95,6 +94,12 @@ impl LocalNode {
             leftovers.change(|table| table.add(&*process).tasks.clone_from(&tasks));
         }
         for task in tasks {
+            // The queued calls of a task stay open, unless the program has cancelled it.
+            if let Some(process) = self.process(task)
+                && !process.mailbox().header.is_exiting()
+            {
+                process.mailbox().mark_lost_parent();
+            }
             self.end_process(task, ExitReason::Shutdown);
         }
     }

@@ -40,10 +40,7 @@ fn random_action(rng: &mut StdRng, pids: &[Pid]) -> Action {
         4..10 => Action::CallChildrenInTerminate,
         10..20 => Action::CastToParent(on_error),
         20..30 => Action::CallParent(on_error),
-        30..40 => Action::QueueCall {
-            to: pids[rng.random_range(0..pids.len())],
-            outlives_sender: rng.random(),
-        },
+        30..40 => Action::QueueCall(pids[rng.random_range(0..pids.len())]),
         _ => Action::Work(Duration::from_millis(rng.random_range(0..30))),
     }
 }
@@ -90,7 +87,7 @@ async fn run(seed: u64) {
 
     let mut killed = keep_busy(&node, rng, &ledger, &pids).await;
     node.stop().await;
-    // Linked children that don't trap exits outlive a parent that stops normally.
+    // A linked child can still be stopping when its node has stopped.
     for (plan, pid) in plans.iter().zip(&pids) {
         sleep(SECOND * 10).await;
         if local.is_alive(*pid) {
@@ -191,18 +188,14 @@ fn check_casts(node: &Node, books: &Books) {
 
 fn check_queued_calls(node: &Node, books: &Books) {
     let mut lost = 0;
-    let mut cancelled = 0;
     for call in &books.queued_calls {
-        assert!(!(call.outlives_sender && call.is_overtaken), "{call:?}");
+        assert!(!call.is_overtaken, "{call:?}");
         match call.outcome {
             Some(Ok(())) => assert!(call.is_handled),
             // The sender has got the error.
             Some(Err(_)) => {}
             None if call.is_handled => {}
-            None => {
-                lost += 1;
-                cancelled += usize::from(!call.outlives_sender);
-            }
+            None => lost += 1,
         }
     }
 
@@ -210,10 +203,7 @@ fn check_queued_calls(node: &Node, books: &Books) {
     // The stopping node also counts the calls that are still open, which end later.
     events.retain(|event| event.contains_key("to"));
     let failed = events.iter().filter(|event| event.contains_key("error"));
-    let counts = events.iter().filter_map(|event| event.get("count"));
-    let skipped: usize = counts.map(|count| count.parse::<usize>().unwrap()).sum();
-    assert!(skipped <= cancelled, "{events:#?}");
-    assert_eq!(failed.count() + skipped, lost, "{events:#?}");
+    assert_eq!(failed.count(), lost, "{events:#?}");
 }
 
 #[test]

@@ -22,10 +22,7 @@ pub(super) enum Action {
     CastToParent(OnError),
     CallParent(OnError),
     /// Sends a queued call to this talker, followed by a cast.
-    QueueCall {
-        to: Pid,
-        outlives_sender: bool,
-    },
+    QueueCall(Pid),
     /// The cast that follows the queued call with this index.
     FollowCall(usize),
     CallChildrenInTerminate,
@@ -55,7 +52,6 @@ pub(super) struct Books {
 
 #[derive(Debug, Default)]
 pub(super) struct QueuedCall {
-    pub(super) outlives_sender: bool,
     pub(super) is_handled: bool,
     /// Whether the cast that follows it was handled first, or instead.
     pub(super) is_overtaken: bool,
@@ -141,11 +137,8 @@ impl Talker {
                     self.check(answer.map_err(drop), on_error)?;
                 }
             }
-            Action::QueueCall {
-                to,
-                outlives_sender,
-            } => {
-                let index = self.queue_call(to, outlives_sender, cx);
+            Action::QueueCall(to) => {
+                let index = self.queue_call(to, cx);
                 self.check(
                     self.ledger.cast(to, Action::FollowCall(index)),
                     OnError::GoOn,
@@ -193,22 +186,16 @@ impl Talker {
 }
 
 impl Talker {
-    fn queue_call(&self, to: Pid, outlives_sender: bool, cx: &Context<Self>) -> usize {
+    fn queue_call(&self, to: Pid, cx: &Context<Self>) -> usize {
         let mut books = self.ledger.books();
         let index = books.queued_calls.len();
-        books.queued_calls.push(QueuedCall {
-            outlives_sender,
-            ..QueuedCall::default()
-        });
+        books.queued_calls.push(QueuedCall::default());
         drop(books);
 
-        // No call times out, so none with the option may be skipped.
+        // No call times out, so none may be skipped.
         let server = Self::at(to);
         let call = server.answer(Some(index)).timeout(Duration::MAX);
-        let mut reply = call.enqueue();
-        if outlives_sender {
-            reply = reply.outlive_sender();
-        }
+        let reply = call.enqueue();
         let ledger = self.ledger.clone();
         cx.cast_when(async move {
             let outcome = reply.await;
