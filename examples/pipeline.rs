@@ -6,7 +6,7 @@
 //!
 //! Each stage waits for the next one, so try `cargo run --example pipeline | less`. The program ends
 //! after the number in its argument, or on Ctrl+C. Each number that was read is still printed. After
-//! Ctrl+C, that must not take more than 10 s, unless you set a time such as `NOEX_STOP_TIMEOUT=5m`.
+//! Ctrl+C, that must not take more than 15 s, unless you set a time such as `NOEX_STOP_TIMEOUT=5m`.
 //!
 //! A panic loses only the number that has caused it. To see that, run the example with the
 //! arguments `20 source=3 worker=7 printer=19`.
@@ -141,7 +141,6 @@ async fn main() -> anyhow::Result<()> {
     let pool = PartitionSupervisor::new("workers");
     let workers = pool
         .builder(worker)
-        .keep_mailboxes()
         .intensity(RESTARTS_MAX, RESTART_PERIOD)
         .shutdown(Shutdown::Unlimited);
     let source = move || read(Arc::clone(&numbers), SinkRef::at(pool.clone()));
@@ -149,7 +148,6 @@ async fn main() -> anyhow::Result<()> {
     // When the source has finished, the supervisor stops the other stages in reverse order. So the
     // last stage comes first here, and each one empties its mailbox while the next still runs.
     let stages = Supervisor::builder()
-        .keep_mailboxes()
         .intensity(RESTARTS_MAX, RESTART_PERIOD)
         .auto_shutdown(AutoShutdown::AnySignificant)
         .child(ChildSpec::new("printer", printer).shutdown(Shutdown::Unlimited))

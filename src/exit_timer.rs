@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use noex_core::log::OUTPUT;
 use noex_core::report;
-use noex_core::stop_budget::{SECOND_SIGNAL_TIMEOUT, StopBudget};
+use noex_core::stop_budget::{SECOND_SIGNAL_TIMEOUT, StopBudget, StopMark};
 use noex_supervisor::RootFailure;
 use tokio::runtime::Builder;
 use tokio::sync::{SetOnce, oneshot};
@@ -69,7 +69,7 @@ pub(crate) fn start(
         }
         REQUESTED_AT.get_or_init(Instant::now);
         stderr::begin_exit();
-        let limit = budget.after_jobs(times.jobs).program_end();
+        let limit = budget.after_jobs(times.jobs).time_of(StopMark::Deadline);
         tokio::select! {
             () = sleep(limit) => limit,
             _ = signals.next() => {
@@ -81,7 +81,7 @@ pub(crate) fn start(
     let (running, guard) = oneshot::channel();
     let after_main = async move {
         MAIN_ENDED.wait().await;
-        let limit = times.jobs + budget.program_end();
+        let limit = times.jobs + budget.time_of(StopMark::Deadline);
         sleep(limit).await;
         while !running.is_closed() {
             if OUTPUT.blocked_for() >= OVERDUE_LINE_TIMEOUT || stderr::is_stalled() {

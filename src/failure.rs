@@ -1,7 +1,6 @@
 //! Stops the node when a vital task dies.
 
 use noex_core::process::catch_future;
-use noex_core::stop_budget::StopBudget;
 use noex_core::task;
 use noex_supervisor::RootFailure;
 use tokio::time::Instant;
@@ -19,7 +18,7 @@ pub(crate) fn stop_failed(node: Node) {
 
     // A step can panic on what the dead task has left behind. The node must still leave then.
     drop(task::spawn(&local, async move {
-        let stop = node.stop_within(StopBudget::DIRECT, Instant::now());
+        let stop = node.stop_since(Instant::now());
         if catch_future(stop).await.is_err() {
             node.abort().await;
         }

@@ -16,7 +16,7 @@ use noex_core::log::Escaped;
 use noex_core::node::SetDefaultError;
 use noex_core::process::EnterGuard;
 use noex_core::stop_budget::{
-    AfterHandover, HELD_TIMEOUT, NAMES_TIMEOUT, PROCESS_TIMEOUT, StopBudget,
+    self, HELD_TIMEOUT, NAMES_TIMEOUT, STOP_HOOK_RESERVE, StopMark, TREE_TIME_MIN,
 };
 use noex_core::{
     EventKind, ExitReason, LocalNode, NodeId, Share, effects, report, runtime, setting, task,
@@ -31,14 +31,14 @@ use noex_gen_server::StoreError;
 use noex_observe::Observer;
 use noex_placement::{
     MemoryLimit, MemoryLimitError, finish_steps, hand_over_by, hand_over_children, route_children,
-    stop_watching_memory,
+    stop_watching_memory, wait_for_steps,
 };
 use noex_registry::Registry;
 use noex_supervisor::{ApplicationServer, RootFailure, Spawner};
 use tokio::runtime::Handle;
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout};
 
 #[cfg(not(feature = "cluster"))]
 use crate::no_cluster::Cluster;
@@ -587,6 +587,8 @@ impl Node {
     /// run. The memory limit never stops or rejects an entity that has clients or that is not
     /// durable.
     ///
+    /// The default is [`MemoryLimit::AUTO`], under which no message waits and no call fails.
+    ///
     /// A node started by [`start`](Self::start) or [`#[noex::main]`](macro@crate::main) reads its
     /// initial limit from `NOEX_MEMORY_LIMIT`. Memory usage is only measured on Linux. The limit
     /// has no effect on other systems, or in tests with a paused clock.
@@ -642,6 +644,7 @@ impl Node {
 
     /// Changes the status to `stopping`, which readiness checks read. The node still serves calls.
     pub(crate) fn prepare_stop(&self) {
+        noex_gen_server::connections::Counts::of(self.local()).note_shutdown();
         self.0.cluster.prepare_stop();
     }
 
@@ -677,26 +680,13 @@ impl Node {
     /// The program keeps running. To make it exit, call
     /// [`request_shutdown`](crate::request_shutdown).
     ///
-    /// The shutdown takes at most 20 s, and consists of these steps:
+    /// The node moves its entities, jobs and [distributed children](crate::DistributedSupervisor) to
+    /// other nodes. It then refuses new calls from other nodes with
+    /// [`CallError::Draining`](crate::CallError::Draining), and lets the calls in flight finish. The
+    /// [application](crate::run_application) stops next, and then the other servers, newest first.
+    /// Each server handles its queued messages, and runs `terminate`.
     ///
-    /// 1. Move entities and the children of [distributed supervisors](crate::DistributedSupervisor)
-    ///    to other nodes (10 s at most), and hand over the node's names (0.5 s).
-    /// 2. Reject new calls from other nodes with
-    ///    [`CallError::Draining`](crate::CallError::Draining), run the
-    ///    [application's](crate::run_application) `prep_stop`, and wait for in-flight calls to
-    ///    finish (5 s).
-    /// 3. Release the names, and stop the application (10 s).
-    /// 4. Stop the remaining servers, newest first. If time runs short, slow servers of the same
-    ///    type are stopped concurrently. The node waits for linked children only for as long as
-    ///    the other servers can spare the time. Servers that are still running 16 s into the
-    ///    shutdown are killed.
-    /// 5. Hand over the remaining entities and queued messages to the nodes that stay up. An entity
-    ///    that is still in a callback 15 s into the shutdown is killed, but its mailbox is
-    ///    preserved. Then wait until the other nodes have received the values that were published
-    ///    on this node.
-    /// 6. [Leave the cluster](Cluster::stop) (3 s).
-    ///
-    /// If the first step takes longer than 0.5 s, steps 2 and 3 have less time.
+    /// The shutdown takes at most 20 s. A server is killed earlier if it makes no progress for 5 s.
     ///
     /// If a call to a [`Global`](crate::Global) name is rejected during the shutdown, the call
     /// waits until another node takes over the name.
@@ -707,12 +697,12 @@ impl Node {
     /// Dropping the future does not undo completed steps. Call `stop` again to resume the shutdown.
     pub async fn stop(&self) {
         self.log_that_program_continues();
-        stop(self, StopBudget::DIRECT, Instant::now()).await;
+        stop(self, Instant::now()).await;
     }
 
-    /// Like [`stop`](Self::stop), with a `budget` that counts from the time `asked`.
-    pub(crate) async fn stop_within(&self, budget: StopBudget, asked: Instant) {
-        stop(self, budget, asked).await;
+    /// Like [`stop`](Self::stop), with a deadline that counts from the time `asked`.
+    pub(crate) async fn stop_since(&self, asked: Instant) {
+        stop(self, asked).await;
     }
 
     /// Gives up the store, leaves the cluster and kills all processes, without a handover.
@@ -744,7 +734,7 @@ impl Node {
         }
     }
 
-    async fn stop_in_steps(&self, budget: StopBudget, asked: Instant) {
+    async fn stop_in_steps(&self, asked: Instant) {
         let mut stopped = self.0.stopping.lock().await;
         if *stopped {
             return;
@@ -761,12 +751,17 @@ impl Node {
             calls = local.calls_in_flight(),
             "stopping node: handing over its names"
         );
-        cluster.prepare_stop();
+        self.prepare_stop();
+        local.begin_stop(asked);
         Spawner::withdraw(local);
         noex_placement::interrupt_starts(local);
         let earlier_kills = local.overdue_kills();
-        let is_handed_over = hand_over_by(local, asked + budget.handover_end()).await;
-        let limits = budget.after_handover(asked.elapsed());
+        let is_handed_over = hand_over_by(local).await;
+        tokio::select! {
+            biased;
+            () = wait_for_steps(local) => {}
+            () = local.until_stop_time(StopMark::Handover) => {}
+        }
         if timeout(NAMES_TIMEOUT, registry.drain()).await.is_err() {
             // Nothing is lost, and a node that stays silent is reported as down.
             noex_core::info!(
@@ -777,19 +772,21 @@ impl Node {
 
         log_step!(self, "refusing new calls, waiting for calls in flight");
         local.drain();
+        let patience = local.stop_budget().patience();
+        let calls_timeout = stop_budget::calls_timeout(time_left(local), patience);
         let application = ApplicationServer::of(local);
         let quiet = async {
             if let Some(application) = &application {
-                prepare_application(application, limits.children_timeout).await;
+                prepare_application(application).await;
             }
             local.drained().await;
         };
         let last_moves = async {
             if !is_handed_over {
-                hand_over_children(local, limits.calls_timeout).await;
+                hand_over_children(local, calls_timeout).await;
             }
         };
-        let (waited, ()) = tokio::join!(timeout(limits.calls_timeout, quiet), last_moves);
+        let (waited, ()) = tokio::join!(timeout(calls_timeout, quiet), last_moves);
         if waited.is_err() {
             let calls = local.calls_in_flight();
             report!(
@@ -801,19 +798,14 @@ impl Node {
         log_step!(self, "releasing names and stopping servers");
         registry.unregister_all();
         if let Some(application) = application {
-            let stop = application.stop().reason(ExitReason::Shutdown);
-            if let Err(error) = stop.timeout(limits.application_timeout).await {
-                report!(
-                    warn, local, EventKind::UncleanStop, node = %self.id(), %error,
-                    "application did not stop gracefully: stopping the remaining processes"
-                );
-            }
+            stop_application(local, &application).await;
         }
 
-        stop_processes(local, budget, asked, limits).await;
+        stop_processes(local).await;
         stop_watching_memory(local);
         if let Ok(store) = Store::of(local) {
-            store.close(limits.store_timeout(asked.elapsed())).await;
+            let limit = stop_budget::store_timeout(time_left(local), patience);
+            store.close(limit).await;
         }
 
         let killed = local.overdue_kills() - earlier_kills;
@@ -832,7 +824,7 @@ impl Node {
 pub(crate) fn memory_limit_from_env() -> Result<MemoryLimit, (String, MemoryLimitError)> {
     match setting::variable(MEMORY_LIMIT_VARIABLE) {
         Ok(Some(text)) => text.parse().map_err(|error| (text, error)),
-        Ok(None) => Ok(MemoryLimit::OFF),
+        Ok(None) => Ok(MemoryLimit::AUTO),
         Err(_not_text) => Err((String::new(), MemoryLimitError::Malformed)),
     }
 }
@@ -927,11 +919,12 @@ fn open_store<'a>(node: &'a LocalNode, url: &'a str) -> Compiled<'a, Result<Stor
 }
 
 #[inline(never)]
-fn stop(node: &Node, budget: StopBudget, asked: Instant) -> Compiled<'_, ()> {
+fn stop(node: &Node, asked: Instant) -> Compiled<'_, ()> {
     let steps: Compiled<'_, ()> = Box::pin(async move {
         tokio::select! {
             biased;
-            () = node.stop_in_steps(budget, asked) => {}
+            () = node.stop_in_steps(asked) => {}
+            () = node.local().watch_entity_progress() => {}
             () = log_running_entities(node.local()) => {}
         }
     });
@@ -967,26 +960,55 @@ async fn log_running_entities(node: &LocalNode) {
     }
 }
 
-/// Stops the remaining processes. The registry ends last, because the tables need it.
-async fn stop_processes(
-    node: &LocalNode,
-    budget: StopBudget,
-    asked: Instant,
-    limits: AfterHandover,
-) {
-    let left = limits.processes_timeout(asked.elapsed());
-    let kept = node.whereis(Registry::SERVER_NAME);
-    node.stop_processes_except(kept, limits.process_timeout, left)
-        .await;
-    // Linked children may still need the entities, so they come first if there is time.
-    let orphans = node.wait_for_orphans(limits.process_timeout, Duration::MAX);
-    let _continued_below = timeout(limits.orphans_timeout(asked.elapsed()), orphans).await;
-    // A call that comes back from an entity that has moved needs the tables.
-    let calls = node.queued_calls_answered();
-    let _continued_below = timeout(limits.orphans_timeout(asked.elapsed()), calls).await;
-    close_tables(node, budget, asked).await;
+/// Returns the time until the remaining processes are killed.
+fn time_left(node: &LocalNode) -> Duration {
+    node.stop_time_left(StopMark::Servers)
+}
 
-    let limit = limits.publishing_timeout(asked.elapsed());
+/// Runs `work`, but not beyond `mark`.
+async fn until(node: &LocalNode, mark: StopMark, work: impl Future<Output = ()>) {
+    tokio::select! {
+        biased;
+        () = work => {}
+        () = node.until_stop_time(mark) => {}
+    }
+}
+
+/// The application limits the time of its tree. This only keeps its hooks from using up that of the
+/// other servers.
+async fn stop_application(node: &LocalNode, application: &ServerRef<ApplicationServer>) {
+    let stop = application.stop().reason(ExitReason::Shutdown);
+    let overdue = until(node, StopMark::Servers, async {
+        tokio::join!(node.until_stop_time(StopMark::Trees), sleep(TREE_TIME_MIN));
+        sleep(STOP_HOOK_RESERVE).await;
+    });
+    let stopped = tokio::select! {
+        biased;
+        stopped = stop.timeout(Duration::MAX).into_future() => stopped,
+        () = overdue => Err(crate::CallError::Timeout),
+    };
+    if let Err(error) = stopped {
+        report!(
+            warn, node, EventKind::UncleanStop, node = %node.id(), %error,
+            "application did not stop gracefully: stopping the remaining processes"
+        );
+    }
+}
+
+/// Stops the remaining processes. The registry ends last, because the tables need it.
+async fn stop_processes(node: &LocalNode) {
+    let patience = node.stop_budget().patience();
+    let has_store = Store::of(node).is_ok();
+    let kept = node.whereis(Registry::SERVER_NAME);
+    node.stop_servers_except(kept).await;
+    // Linked children may still need the entities, so they come first if there is time.
+    let orphans = node.wait_for_orphans(patience, Duration::MAX);
+    until(node, StopMark::Orphans, orphans).await;
+    // A call that comes back from an entity that has moved needs the tables.
+    until(node, StopMark::Orphans, node.queued_calls_answered()).await;
+    close_tables(node).await;
+
+    let limit = stop_budget::publishing_timeout(time_left(node));
     if let Some(registry) = Registry::of(node)
         && kept.is_some()
         && timeout(limit, registry.finish_publishing()).await.is_err()
@@ -999,26 +1021,24 @@ async fn stop_processes(
         );
     }
 
-    let limit = limits.last_orphans_timeout(asked.elapsed(), Store::of(node).is_ok());
-    node.wait_for_orphans(limits.process_timeout, limit).await;
+    let limit = stop_budget::last_orphans_timeout(time_left(node), has_store);
+    node.wait_for_orphans(patience, limit).await;
 
     // Other nodes skip the calls of a node that has left.
-    let limit = limits.last_orphans_timeout(asked.elapsed(), Store::of(node).is_ok());
+    let limit = stop_budget::last_orphans_timeout(time_left(node), has_store);
     node.finish_queued_calls(limit).await;
 
-    let limit = limits.registry_timeout(asked.elapsed());
-    node.stop_processes_except(None, PROCESS_TIMEOUT, limit)
-        .await;
+    let limit = stop_budget::registry_timeout(time_left(node));
+    node.stop_processes_except(None, patience, limit).await;
     node.flush_log();
 }
 
 /// Passes the remaining entities and the waiting messages to other nodes, and drops the rest.
-async fn close_tables(node: &LocalNode, budget: StopBudget, asked: Instant) {
+async fn close_tables(node: &LocalNode) {
     let close = async || {
-        let kill_at = (asked + budget.entities_end()).into_std();
         let closing = node
             .all_tables()
-            .map(|table| task::within(node, table.close(node, kill_at)));
+            .map(|table| task::within(node, table.close(node)));
         closing.collect::<JoinSet<()>>().join_all().await;
     };
     let close_twice = async {
@@ -1031,12 +1051,12 @@ async fn close_tables(node: &LocalNode, budget: StopBudget, asked: Instant) {
         close().await;
     };
 
-    let _rest_is_logged = timeout_at(asked + budget.tables_end(), close_twice).await;
+    until(node, StopMark::Tables, close_twice).await;
     node.all_tables().for_each(|table| table.abandon(node));
 }
 
-async fn prepare_application(application: &ServerRef<ApplicationServer>, limit: Duration) {
-    if let Err(error) = ApplicationServer::prepare_stop(application, limit).await {
+async fn prepare_application(application: &ServerRef<ApplicationServer>) {
+    if let Err(error) = ApplicationServer::prepare_stop(application).await {
         report!(
             warn, EventKind::UncleanStop,
             %error, "prep_stop of the application did not finish: stopping anyway"

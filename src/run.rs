@@ -11,7 +11,7 @@ use std::time::Duration;
 
 #[cfg(feature = "cluster")]
 use noex_cluster::{BindError, ClusterConfig};
-use noex_core::stop_budget::{RUNTIME_TIMEOUT, StopBudget};
+use noex_core::stop_budget::{RUNTIME_TIMEOUT, StopBudget, StopMark};
 use noex_core::{EventKind, LocalNode, Share, report, setting, task};
 use noex_supervisor::RootFailure;
 use tokio::runtime::{Builder, Runtime};
@@ -237,9 +237,6 @@ async fn run_node(
         node.running().await;
         body.await
     });
-    // A program that ends by itself may have stopped its servers before. After a signal, earlier
-    // kills are no part of the stop.
-    let mut earlier_kills = 0;
     let mut has_signal = false;
     let stop_requested = async {
         tokio::select! {
@@ -248,7 +245,6 @@ async fn run_node(
             () = root_failure.happened() => ExitCode::FAILURE,
             signal = signals.next() => {
                 noex_core::info!(signal, "signal received: shutting down");
-                earlier_kills = node.local().overdue_kills();
                 has_signal = true;
                 ExitCode::SUCCESS
             }
@@ -274,6 +270,13 @@ async fn run_node(
         );
     }
 
+    let earlier_kills = node.local().overdue_kills();
+    let is_lifted = !is_requested && code == ExitCode::SUCCESS;
+    // This applies to the servers that `main` stops after a signal, too.
+    let plan = times.extend(StopBudget::DIRECT);
+    node.local()
+        .plan_stop(if is_lifted { plan.lifted() } else { plan });
+
     let finish_steps = async {
         if !times.jobs.is_zero() {
             node.finish_steps(times.jobs).await;
@@ -284,8 +287,7 @@ async fn run_node(
         node.prepare_stop();
         if !is_requested {
             finish_steps.await;
-            let budget = times.extend(StopBudget::DIRECT);
-            return node.stop_within(budget, Instant::now()).await;
+            return node.stop_since(Instant::now()).await;
         }
 
         let budget = times.extend(StopBudget::AFTER_SIGNAL);
@@ -309,8 +311,9 @@ async fn run_node(
         // The later steps don't get the time that the jobs have left.
         let job_time = times.jobs.min(asked.elapsed());
         let budget = budget.after_main(main_time).after_jobs(job_time);
-        let stopped = timeout_at(asked + budget.leave_end(), node.stop_within(budget, asked)).await;
-        if stopped.is_err() {
+        node.local().plan_stop(budget);
+        let leave_by = asked + budget.time_of(StopMark::Leave);
+        if timeout_at(leave_by, node.stop_since(asked)).await.is_err() {
             report!(
                 warn,
                 EventKind::UncleanStop,
@@ -319,16 +322,24 @@ async fn run_node(
         }
     };
 
+    let last_signal = async {
+        if is_lifted {
+            let signal = signals.next().await;
+            noex_core::info!(signal, "signal received: the shutdown now has a deadline");
+            node.local().fix_stop_deadline();
+        }
+        signals.next().await
+    };
     tokio::select! {
         () = stop => {
             let killed = node.local().overdue_kills() - earlier_kills;
-            if times.extra.is_some() && killed > 0 {
+            if killed > 0 {
                 report_killed(node.local(), killed);
-                return ExitCode::FAILURE;
             }
-            if node.failure().is_some() { ExitCode::FAILURE } else { code }
+            let is_clean = killed == 0 || code != ExitCode::SUCCESS;
+            if is_clean && node.failure().is_none() { code } else { ExitCode::FAILURE }
         }
-        signal = signals.next() => {
+        signal = last_signal => {
             report!(
                 warn, EventKind::UncleanStop,
                 signal, "second signal received: exiting without waiting"
@@ -372,8 +383,8 @@ fn report_killed(node: &LocalNode, killed: u64) {
         *node,
         EventKind::UncleanStop,
         killed,
-        "servers were killed because they did not stop in time: exiting with code 1; earlier \
-         lines name them"
+        "servers were killed because they did not stop in time: exiting with a failure; earlier \
+         lines name them, and NOEX_STOP_TIMEOUT gives them more time"
     );
 }
 

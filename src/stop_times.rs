@@ -10,22 +10,21 @@ use noex_core::units::parse_duration;
 pub(crate) struct StopTimes {
     /// How long a stop waits for the running steps of jobs.
     pub(crate) jobs: Duration,
-    /// The time that `main` and the servers have in addition. If it is set, even to zero, a stop
-    /// that kills a server is a failure.
-    pub(crate) extra: Option<Duration>,
+    /// The time by which the deadline is extended.
+    extra: Duration,
 }
 
 impl StopTimes {
     pub(crate) fn from_env() -> Result<Self, String> {
         Ok(Self {
             jobs: read("NOEX_JOB_STOP_TIMEOUT")?.unwrap_or_default(),
-            extra: read("NOEX_STOP_TIMEOUT")?,
+            extra: read("NOEX_STOP_TIMEOUT")?.unwrap_or_default(),
         })
     }
 
     /// Adds the extra time to `budget`.
-    pub(crate) fn extend(self, budget: StopBudget) -> StopBudget {
-        budget.with_extra_time(self.extra.unwrap_or_default())
+    pub(crate) const fn extend(self, budget: StopBudget) -> StopBudget {
+        budget.with_extra_time(self.extra)
     }
 }
 

@@ -9,6 +9,7 @@ use noex_core::process::Process;
 use noex_core::{CallError, EventKind, LocalNode, Pid};
 
 use crate::calls::stats::{UNNAMED, variant_name};
+use crate::durable::is_durable;
 use crate::run::request::Plain;
 use crate::{GenServer, Request, ServerRef};
 
@@ -126,6 +127,7 @@ pub(crate) const fn process_type<S: GenServer>() -> &'static ProcessType {
     const {
         &ProcessType::server::<S>(kind_of::<S>, name_of::<S>)
             .with_terminate(skipped_terminate::<S>())
+            .with_kept_state(S::STATE_CODEC.is_some() || is_durable::<S>())
             .with_events(S::OWN_EVENTS.is_some())
     }
 }

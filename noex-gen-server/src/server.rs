@@ -172,11 +172,10 @@ pub trait GenServer: Sized + Send + 'static {
 
     /// The default [`stop_timeout`](crate::Start::stop_timeout) of this server as an owned child.
     ///
-    /// A limit of 4 s leaves time for the parent and its other children, within the 5 s that
-    /// `stop`, a supervisor and a node give the parent. A supervisor needs `Duration::MAX`: it has
-    /// limits for its own children, and if it were killed, it could not kill one that hangs.
+    /// Without one, it may take as long as it makes progress. A supervisor needs `Duration::MAX`: it
+    /// has limits for its own children, and if it were killed, it could not kill one that hangs.
     #[doc(hidden)]
-    const __OWNED_STOP_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(4);
+    const __OWNED_STOP_TIMEOUT: Option<std::time::Duration> = None;
 
     /// Counts a refused cast under the name that the metrics have for this server.
     #[doc(hidden)]
@@ -328,12 +327,12 @@ pub trait GenServer: Sized + Send + 'static {
         Continues
     }
 
-    /// The last callback to run when the server exits normally. It runs after a stop request, or
-    /// after a handler returns [`Flow::Stop`]. If the server [traps exit
-    /// signals](Context::trap_exit), this method also runs when the server's parent exits.
+    /// The last callback to run when the server exits normally. It runs after a request to stop,
+    /// such as that of a supervisor, or after a handler returns [`Flow::Stop`]. If the server [traps
+    /// exit signals](Context::trap_exit), this method also runs when the server's parent fails or
+    /// is shut down.
     ///
-    /// `terminate` does not run after a panic or a kill. If a supervisor stops a server that does
-    /// not trap exits, `terminate` is skipped, and a warning is logged.
+    /// `terminate` does not run after a panic, a kill, or an exit signal that is not trapped.
     ///
     /// `terminate` also runs before the state [moves](Self::STATE_CODEC) to another node. The
     /// reason is then [`ExitReason::Moved`]. If this method saves data to an external system, it
@@ -431,7 +430,8 @@ pub trait GenServer: Sized + Send + 'static {
     /// Like [`start`](Self::start), but also links the server to the calling process. If the caller
     /// is not a process, no link is created.
     ///
-    /// If the server fails to start, the caller receives the error but no exit signal.
+    /// If the server fails to start, the caller receives the error but no exit signal. If the caller
+    /// is a server and exits normally, this one handles its queued messages and stops too.
     fn start_link(args: Self::Args) -> Start<Self> {
         Start::new(args).link()
     }

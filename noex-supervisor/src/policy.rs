@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use noex_core::ExitReason;
+use noex_core::node::StopRule;
 use serde::{Deserialize, Serialize};
 
-/// The default time that a child has for its shutdown.
-const SHUTDOWN_DEFAULT: Duration = Duration::from_secs(5);
+/// The fixed limit that stands for [`Shutdown::WhileProgressing`] in a message to another node.
+const SHUTDOWN_ON_THE_WIRE: Duration = Duration::from_secs(5);
 
 /// Which children a supervisor restarts when one of them exits.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -52,26 +53,44 @@ impl Restart {
 }
 
 /// How a supervisor stops a child.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[expect(
-    clippy::exhaustive_enums,
-    reason = "unchanged since the first release of Erlang/OTP"
-)]
+///
+/// A server that is asked to stop handles its queued messages, and then runs `terminate`. A task is
+/// cancelled at once. The deadline of a node's shutdown applies in addition.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[expect(clippy::exhaustive_enums, reason = "complete by nature")]
 pub enum Shutdown {
-    /// Asks the child to exit, and kills it if it is still running after this timeout.
+    /// Asks the child to stop, and kills it if it is still running after this timeout.
     After(Duration),
     /// Kills the child immediately.
     Kill,
-    /// Asks the child to exit, and waits indefinitely. Use this for children that are supervisors.
-    ///
-    /// The node's shutdown timeouts still apply.
+    /// Asks the child to stop, and waits indefinitely. Use this for children that are supervisors.
     Unlimited,
+    /// Asks the child to stop, and kills it after 5 s without progress. A child makes progress when
+    /// it finishes a message from before the request, and while it waits for its own children.
+    ///
+    /// A child on another node gets 5 s in total. During a program's shutdown, `NOEX_STOP_TIMEOUT`
+    /// extends the 5 s.
+    #[default]
+    WhileProgressing,
 }
 
-impl Default for Shutdown {
-    /// Returns [`After`](Self::After) with 5 s.
-    fn default() -> Self {
-        Self::After(SHUTDOWN_DEFAULT)
+impl Shutdown {
+    /// Returns when the child is out of time.
+    pub(crate) const fn rule(self) -> StopRule {
+        match self {
+            Self::After(limit) => StopRule::Within(limit),
+            Self::Kill => StopRule::Within(Duration::ZERO),
+            Self::Unlimited => StopRule::Unlimited,
+            Self::WhileProgressing => StopRule::Progress,
+        }
+    }
+
+    /// Returns the closest value that nodes of all releases can read.
+    pub(crate) const fn on_the_wire(self) -> Self {
+        match self {
+            Self::WhileProgressing => Self::After(SHUTDOWN_ON_THE_WIRE),
+            other => other,
+        }
     }
 }
 

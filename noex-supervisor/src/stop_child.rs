@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use noex_core::node::Ended;
-use noex_core::sorted::sort_by_key;
-use noex_core::{EventKind, ExitReason, LocalNode, Pid, RouteError, report};
+use noex_core::node::{Ended, StopRule, StopWatch};
+use noex_core::stop_budget::TREE_TIME_MIN;
+use noex_core::{EventKind, ExitReason, LocalNode, Pid, RouteError, Signal, Target, report};
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -17,8 +17,26 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Stops `child`, on this or another node, and waits until it has ended.
 pub(crate) async fn stop_child(node: &LocalNode, parent: Pid, child: Pid, shutdown: Shutdown) {
-    let request = || node.exit(parent, child, ExitReason::Shutdown);
+    let request = || ask_to_stop(node, parent, child);
     stop_child_with(node, parent, child, shutdown, request).await;
+}
+
+/// Stops the root supervisor of an application. Only a node that stops limits its time.
+pub(crate) async fn stop_tree(node: &LocalNode, parent: Pid, root: Pid) {
+    let watch = node.watch_stop(Some(parent), root, StopRule::Unlimited);
+    let watch = &mut watch.of_root(TREE_TIME_MIN);
+    let request = || ask_to_stop(node, parent, root);
+    stop_watched(node, parent, watch, Shutdown::Unlimited, request).await;
+}
+
+/// Asks a server to stop after its queued messages, and sends an exit signal to any other process.
+pub(crate) fn ask_to_stop(node: &LocalNode, parent: Pid, child: Pid) -> Result<(), RouteError> {
+    let reason = ExitReason::Shutdown;
+    // A child on another node is always a server.
+    if child.creation() != node.creation() || node.is_server(child) {
+        return node.send(&Target::Process(child), Signal::Stop { reason });
+    }
+    node.exit(parent, child, reason)
 }
 
 /// Calls `request` to ask `child` to end, and waits until it has ended or was killed.
@@ -29,32 +47,36 @@ pub async fn stop_child_with(
     shutdown: Shutdown,
     request: impl FnOnce() -> Result<(), RouteError>,
 ) {
-    let mut ended = node.ended(child);
+    let mut watch = node.watch_stop(Some(parent), child, shutdown.rule());
+    stop_watched(node, parent, &mut watch, shutdown, request).await;
+}
+
+/// Like [`stop_child_with`], for the child that `watch` follows. Returns `false` if it was killed.
+pub(crate) async fn stop_watched(
+    node: &LocalNode,
+    parent: Pid,
+    watch: &mut StopWatch,
+    shutdown: Shutdown,
+    request: impl FnOnce() -> Result<(), RouteError>,
+) -> bool {
+    let child = watch.pid();
     let _wait = node.note_wait_for(child);
-    match shutdown {
-        Shutdown::After(limit) => {
-            log_unsent(child, request());
-            if timeout(limit, &mut ended).await.is_ok() {
-                return;
-            }
-            note_overdue(node, child);
+    if shutdown != Shutdown::Kill {
+        log_unsent(child, request());
+        if watch.ends_in_time().await {
+            return true;
         }
-        Shutdown::Unlimited => {
-            log_unsent(child, request());
-            ended.await;
-            return;
-        }
-        Shutdown::Kill => {}
+        note_overdue(node, child);
     }
 
+    let ended = node.ended(child);
     send_exit(node, parent, child, ExitReason::Killed);
     // A stopping node waits for that time itself. Here, it would be taken from the older siblings.
-    if node.is_stopping_processes() && node.has_grace_time(child) {
-        return;
-    }
-    if timeout(KILL_TIMEOUT, ended).await.is_err() {
+    let is_left_to_node = node.is_stopping_processes() && node.has_grace_time(child);
+    if !is_left_to_node && timeout(KILL_TIMEOUT, ended).await.is_err() {
         log_still_running(child);
     }
+    false
 }
 
 /// Stops all `children` concurrently, each with its own [`Shutdown`], and waits until they have
@@ -63,52 +85,37 @@ pub async fn stop_children(node: &LocalNode, parent: Pid, children: Vec<(Pid, Sh
     stop_children_with(node, parent, children, &|_| false).await;
 }
 
-/// Like [`stop_children`], but a child only gets an exit signal if `request` returns `false` for
-/// it.
+/// Like [`stop_children`], but leaves out its own request for a child if `request` returns `true`.
 pub(crate) async fn stop_children_with(
     node: &LocalNode,
     parent: Pid,
     children: Vec<(Pid, Shutdown)>,
     request: &(dyn Fn(Pid) -> bool + Sync),
 ) {
-    let mut waiting: Vec<(Option<Instant>, Pid, Ended)> = Vec::with_capacity(children.len());
+    let mut watches = Vec::with_capacity(children.len());
     let mut killed: Vec<(Pid, Ended)> = Vec::new();
+    let mut kill = |child| {
+        killed.push((child, node.ended(child)));
+        send_exit(node, parent, child, ExitReason::Killed);
+    };
     for (child, shutdown) in children {
         // Yield regularly, so that stopping many children does not block the runtime's thread.
         consume_budget().await;
-        let ended = node.ended(child);
-        let limit = match shutdown {
-            Shutdown::After(limit) => Some(limit),
-            Shutdown::Unlimited => None,
-            Shutdown::Kill => {
-                send_exit(node, parent, child, ExitReason::Killed);
-                killed.push((child, ended));
-                continue;
-            }
-        };
-        if !request(child) {
-            send_exit(node, parent, child, ExitReason::Shutdown);
+        if shutdown == Shutdown::Kill {
+            kill(child);
+            continue;
         }
-        let deadline = limit.and_then(|limit| Instant::now().checked_add(limit));
-        waiting.push((deadline, child, ended));
+        watches.push(node.watch_stop(Some(parent), child, shutdown.rule()));
+        if !request(child) {
+            log_unsent(child, ask_to_stop(node, parent, child));
+        }
     }
 
-    // Wait in the order of the deadlines, so that no child is killed late.
-    sort_by_key(&mut waiting, |(deadline, ..)| {
-        (deadline.is_none(), *deadline)
-    });
-    for (deadline, child, mut ended) in waiting {
-        let _wait = node.note_wait_for(child);
-        let Some(deadline) = deadline else {
-            ended.await;
-            continue;
-        };
-        if timeout_at(deadline, &mut ended).await.is_err() {
-            note_overdue(node, child);
-            send_exit(node, parent, child, ExitReason::Killed);
-            killed.push((child, ended));
-        }
-    }
+    let mut kill_overdue = |child| {
+        note_overdue(node, child);
+        kill(child);
+    };
+    StopWatch::wait_for_all(watches, &mut kill_overdue).await;
 
     let deadline = Instant::now() + KILL_TIMEOUT;
     for (child, ended) in killed {
@@ -132,7 +139,7 @@ fn log_unsent(child: Pid, sent: Result<(), RouteError>) {
 }
 
 fn note_overdue(node: &LocalNode, pid: Pid) {
-    node.count_overdue_kills(1);
+    node.count_overdue_kill(pid);
     node.note_overdue_child(pid);
     let info = node.process_info(pid);
     let server = info.as_ref().and_then(|info| info.server);

@@ -1,5 +1,5 @@
 //! A program whose worker needs a tenth of a second for each item. Its arguments are the number of
-//! items, how the program ends, and the milliseconds that the worker has to stop.
+//! items, how the program ends, and the milliseconds that the worker has to stop, or `default`.
 
 use std::error::Error;
 use std::num::NonZeroUsize;
@@ -50,10 +50,10 @@ pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
     }
 
     let pool = PartitionSupervisor::new("workers").partitions(NonZeroUsize::MIN);
-    let workers = pool
-        .builder(|_index| Worker::start(()))
-        .keep_mailboxes()
-        .shutdown(Shutdown::After(Duration::from_millis(millis.parse()?)));
+    let mut workers = pool.builder(|_index| Worker::start(()));
+    if millis != "default" {
+        workers = workers.shutdown(Shutdown::After(Duration::from_millis(millis.parse()?)));
+    }
     let fill = || (0..items).try_for_each(|item| Worker::at(pool.any()).put(item));
 
     if end == "application" {

@@ -296,6 +296,8 @@ pub struct ProcessType {
     pub(crate) skipped_terminate: Option<EventKind>,
     /// Whether the process polls futures of the program while it waits for a message.
     pub(crate) has_events: bool,
+    /// Whether a stop moves or stores the state.
+    pub(crate) keeps_state: bool,
 }
 
 impl ProcessType {
@@ -307,6 +309,7 @@ impl ProcessType {
         state_size: 0,
         skipped_terminate: None,
         has_events: false,
+        keeps_state: false,
     };
 
     /// A server with the state `S`. `kind` returns the kind of a message, and `name` its name. They
@@ -324,6 +327,7 @@ impl ProcessType {
             name,
             skipped_terminate: None,
             has_events: false,
+            keeps_state: false,
         }
     }
 
@@ -332,6 +336,14 @@ impl ProcessType {
     #[must_use]
     pub const fn with_terminate(mut self, if_skipped: Option<EventKind>) -> Self {
         self.skipped_terminate = if_skipped;
+        self
+    }
+
+    /// Sets whether a stop moves or stores the state of the server.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn with_kept_state(mut self, keeps_state: bool) -> Self {
+        self.keeps_state = keeps_state;
         self
     }
 

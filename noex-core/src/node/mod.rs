@@ -35,6 +35,8 @@ pub use runtimes::SetDefaultError;
 #[doc(hidden)]
 pub use shutdown::leftovers::ThreadEnd;
 #[doc(hidden)]
+pub use shutdown::watch::{StopRule, StopWatch};
+#[doc(hidden)]
 pub use skipped_time::SkippedTime;
 #[doc(hidden)]
 pub use vitals::{NodeFailure, Vitals};

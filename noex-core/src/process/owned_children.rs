@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use super::exit_notes::Identity;
 use super::overdue::{GRACE_TIME, Overdue, StopLimit, mark_overdue};
@@ -13,7 +13,7 @@ use super::{AnyProcess, Unanswered};
 use crate::exit::ExitReason;
 use crate::id::{EncodedKey, Pid};
 use crate::mailbox::Info;
-use crate::node::LocalNode;
+use crate::node::{LocalNode, StopRule};
 use crate::sorted::{SortedSet, sort_by_key};
 use crate::{EventKind, report};
 
@@ -25,7 +25,8 @@ const KILL_TIMEOUT: Duration = Duration::from_millis(400);
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct OwnedChild {
     pub(crate) pid: Pid,
-    stop_timeout: Duration,
+    /// Without one, the child may take as long as it makes progress.
+    stop_timeout: Option<Duration>,
 }
 
 /// The children that an exiting process has not stopped yet. Dropping this kills them.
@@ -148,27 +149,29 @@ impl OwnedChildren {
         let Some(child) = node.process(pid) else {
             return;
         };
-        let mut ended = node.ended(pid);
+        let rule = stop_timeout.map_or(StopRule::Progress, StopRule::Within);
+        let mut watch = node.watch_stop(None, pid, rule);
 
         // An exit signal would skip the mailbox and `terminate` of a child that doesn't trap exits.
         child.post(Info::Stop(ExitReason::Shutdown));
-        if timeout(stop_timeout, &mut ended).await.is_ok() {
+        if watch.ends_in_time().await {
             return;
         }
         if child.mailbox().is_stopping_owned() {
             // Its children have their own limits. A kill would also hit those that are healthy.
-            ended.await;
+            node.ended(pid).await;
             return;
         }
 
         let server = child.origin().process_type().server_type();
         let unhandled = child.mailbox().info().len;
+        let limit = stop_timeout.unwrap_or_else(|| node.stop_budget().patience());
         report!(
-            warn, node, EventKind::ChildFailed, %pid, server?, unhandled, limit = ?stop_timeout,
+            warn, node, EventKind::ChildFailed, %pid, server?, unhandled, ?limit,
             "owned child did not stop in time: killing it, and dropping its unhandled messages; \
              raise its `stop_timeout` if it needs longer"
         );
-        node.count_overdue_kills_by(Some(self.owner.pid()), 1);
+        node.count_overdue_kill(pid);
         pass_limit(&child, StopLimit::Owner);
         node.end_process(pid, ExitReason::Killed);
         self.wait_for_killed(pid, Instant::now() + KILL_TIMEOUT)
@@ -251,11 +254,11 @@ pub(super) fn spare_terminating_owner(child: &dyn AnyProcess) {
 }
 
 impl LocalNode {
-    /// Makes `owner` stop `child` when it exits, and kill it after `stop_timeout`. Returns `false` if
-    /// `owner` is not a process of this node, or is exiting.
+    /// Makes `owner` stop `child` when it exits, and kill it after `stop_timeout`, or else once it
+    /// makes no progress. Returns `false` if `owner` is not a process of this node, or is exiting.
     #[doc(hidden)]
     #[must_use]
-    pub fn adopt(&self, owner: Pid, child: Pid, stop_timeout: Duration) -> bool {
+    pub fn adopt(&self, owner: Pid, child: Pid, stop_timeout: Option<Duration>) -> bool {
         let Some(owner) = self.process(owner) else {
             return false;
         };

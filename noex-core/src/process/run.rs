@@ -228,8 +228,8 @@ fn warn_of_skipped_terminate(process: &dyn AnyProcess, reason: &ExitReason) {
         let server = process_type.server_type();
         report!(
             warn, *process.node(), kind, pid = %process.pid(), server?,
-            "server stopped without its terminate method: call `cx.trap_exit(true)` in `init`, \
-             and in `after_move` or a #[continue_] method if the server can start without `init`"
+            "server stopped without its terminate method: start it with `owned_by` or under a \
+             supervisor, or call `cx.trap_exit(true)` when it starts"
         );
     }
 }

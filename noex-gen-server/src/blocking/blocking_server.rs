@@ -128,9 +128,7 @@ pub trait BlockingServer: Sized + 'static {
         Flow::Continue
     }
 
-    /// See [`GenServer::terminate`]. Unless you call `cx.trap_exit(true)` in `init`, this method is
-    /// skipped when a supervisor stops the server. In that case, a warning is logged only if the
-    /// server uses `#[noex::server(blocking)]`.
+    /// See [`GenServer::terminate`].
     fn terminate(&mut self, reason: &ExitReason, cx: &mut BlockingContext<Self>) {
         let _unused = (reason, cx);
     }

@@ -10,7 +10,7 @@ use crate::StartError;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Ownership {
     pub(super) owner: Option<Pid>,
-    pub(super) stop_timeout: Duration,
+    pub(super) stop_timeout: Option<Duration>,
 }
 
 impl Ownership {

@@ -330,9 +330,9 @@ impl<S: GenServer> Start<S> {
     }
 
     /// Sets how long an [owned](Self::owned_by) child may take to handle its queued messages and
-    /// run `terminate` before its parent kills it. The default is 4 s, or unlimited if the child is
-    /// a supervisor. The timeout excludes the time that the child spends stopping any children that
-    /// it owns.
+    /// run `terminate` before its parent kills it. The timeout excludes the time that the child
+    /// spends stopping any children that it owns. By default, a child is only killed after 5 s
+    /// without progress, and a supervisor never.
     ///
     /// This has no effect on a server that is not owned. For the child of a supervisor, use
     /// `ChildSpec::shutdown`.
@@ -370,7 +370,7 @@ impl<S: GenServer> Start<S> {
     /// # }
     /// ```
     pub fn stop_timeout(mut self, timeout: Duration) -> Self {
-        self.starter.ownership(timeout).stop_timeout = timeout;
+        self.starter.ownership(None).stop_timeout = Some(timeout);
         self
     }
 
@@ -661,7 +661,7 @@ impl Starter {
     }
 
     /// Returns the options of an owned child. `stop_timeout` only applies if none is set yet.
-    fn ownership(&mut self, stop_timeout: Duration) -> &mut Ownership {
+    fn ownership(&mut self, stop_timeout: Option<Duration>) -> &mut Ownership {
         self.ownership.get_or_insert_with(|| {
             Box::new(Ownership {
                 owner: None,

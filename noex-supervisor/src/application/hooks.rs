@@ -71,13 +71,14 @@ pub trait Application: Send + 'static {
     /// Runs when the application is asked to stop, while all its children are still running. Use it
     /// to stop accepting new work.
     ///
-    /// The hook times out after 5 s. It does not run if the root supervisor exited on its own.
+    /// The hook times out after 5 s, which `NOEX_STOP_TIMEOUT` extends. It does not run if the root
+    /// supervisor exited on its own.
     fn prep_stop(&mut self) -> impl Future<Output = ()> + Send {
         async {}
     }
 
     /// Runs after all children have exited, even if the root supervisor exited on its own. The hook
-    /// times out after 5 s.
+    /// times out like [`prep_stop`](Self::prep_stop).
     fn stop(&mut self) -> impl Future<Output = ()> + Send {
         async {}
     }

@@ -5,15 +5,13 @@ use std::time::Duration;
 
 use noex_core::mailbox::Info;
 use noex_core::process::Contained;
-use noex_core::stop_budget::HOOK_TIMEOUT;
 use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, report};
 use noex_gen_server::task::Task;
 use noex_gen_server::{Context, Flow, GenServer, ServerRef, Start, StartError};
 use serde::{Deserialize, Serialize};
 
 use super::hooks::{AnyApplication, Application, Hook};
-use crate::Shutdown;
-use crate::stop_child::stop_child;
+use crate::stop_child::stop_tree;
 
 /// The local name of the application server on its node.
 const NAME: &str = "noex.application";
@@ -22,17 +20,15 @@ const NAME: &str = "noex.application";
 ///
 /// The server counts as started once the application's root supervisor and all its children have
 /// started. When the server is asked to stop, it runs `prep_stop`, stops the supervisor, and runs
-/// `stop`. The supervisor can take as long as it needs to stop, unless the node is shutting down
-/// with a timeout. If the supervisor exits on its own, the server exits with the same reason.
+/// `stop`. The supervisor can take as long as it needs to stop, up to the deadline of a
+/// node that shuts down. If the supervisor exits on its own, the server exits with the same reason.
 ///
-/// If a hook panics or takes longer than 5 s, no other hooks run. The children are still stopped.
+/// If a hook panics or times out, no other hooks run. The children are still stopped.
 pub struct ApplicationServer {
     /// The application, or `None` after one of its hooks has failed.
     application: Option<Contained<Box<dyn AnyApplication>>>,
     /// The root supervisor, while it runs.
     root: Option<Pid>,
-    /// How the root supervisor is stopped.
-    shutdown: Shutdown,
     is_prepared: bool,
 }
 
@@ -49,9 +45,8 @@ impl<A: Application> From<A> for ApplicationArgs {
 #[derive(Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ApplicationCall {
-    /// Runs the `prep_stop` hook unless it has already run, and sets the time limit for stopping
-    /// the root supervisor later.
-    PrepareStop(Duration, ReplyTo<()>),
+    /// Runs the `prep_stop` hook unless it has already run.
+    PrepareStop(ReplyTo<()>),
 }
 
 impl ApplicationServer {
@@ -80,20 +75,12 @@ impl ApplicationServer {
     /// Runs the application's [`prep_stop`](Application::prep_stop), unless it ran before. The
     /// children keep running.
     ///
-    /// This also limits the shutdown: when the server is stopped later, the root supervisor has to
-    /// end within `shutdown_timeout`. Otherwise it is killed, and its children, which are linked to
-    /// it, end too.
-    ///
     /// # Errors
-    /// Returns [`CallError`] if the server did not reply within 5 s. The hook keeps running.
+    /// Returns [`CallError`] if the server has exited.
     #[doc(hidden)]
-    pub async fn prepare_stop(
-        server: &ServerRef<Self>,
-        shutdown_timeout: Duration,
-    ) -> Result<(), CallError> {
-        server
-            .call(|reply| ApplicationCall::PrepareStop(shutdown_timeout, reply))
-            .await
+    pub async fn prepare_stop(server: &ServerRef<Self>) -> Result<(), CallError> {
+        let prepared = server.call(ApplicationCall::PrepareStop);
+        prepared.timeout(Duration::MAX).await
     }
 
     async fn run_prep_stop(&mut self) {
@@ -118,7 +105,9 @@ impl ApplicationServer {
             hook(&mut **application).await;
             application
         });
-        match task.yield_for(HOOK_TIMEOUT).await {
+        let node = LocalNode::current();
+        let budget = node.as_ref().map(LocalNode::stop_budget);
+        match task.yield_for(budget.unwrap_or_default().patience()).await {
             Some(Ok(application)) => self.application = Some(application),
             Some(Err(reason)) => report!(
                 error, EventKind::UncleanStop, hook = name, %reason,
@@ -131,7 +120,7 @@ impl ApplicationServer {
                     hook = name,
                     "application hook timed out: killing it, skipping later hooks"
                 );
-                if let Some(node) = LocalNode::current() {
+                if let Some(node) = node {
                     node.count_overdue_kills(1);
                 }
                 // Don't wait until the task has ended, because the hook may block its thread.
@@ -146,7 +135,7 @@ impl GenServer for ApplicationServer {
     type Call = ApplicationCall;
     type Cast = ();
 
-    const __OWNED_STOP_TIMEOUT: Duration = Duration::MAX;
+    const __OWNED_STOP_TIMEOUT: Option<Duration> = Some(Duration::MAX);
 
     async fn init(args: ApplicationArgs, cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         cx.trap_exit(true);
@@ -162,14 +151,12 @@ impl GenServer for ApplicationServer {
         Ok(Self {
             application: Some(application),
             root: Some(root.pid()),
-            shutdown: Shutdown::Unlimited,
             is_prepared: false,
         })
     }
 
     async fn handle_call(&mut self, call: ApplicationCall, _cx: &mut Context<Self>) -> Flow {
-        let ApplicationCall::PrepareStop(shutdown_timeout, reply) = call;
-        self.shutdown = Shutdown::After(shutdown_timeout);
+        let ApplicationCall::PrepareStop(reply) = call;
         self.run_prep_stop().await;
         reply.send(());
         Flow::Continue
@@ -191,7 +178,7 @@ impl GenServer for ApplicationServer {
     async fn terminate(&mut self, _reason: &ExitReason, cx: &mut Context<Self>) {
         if let Some(root) = self.root.take() {
             self.run_prep_stop().await;
-            stop_child(cx.node(), cx.pid(), root, self.shutdown).await;
+            stop_tree(cx.node(), cx.pid(), root).await;
         }
         self.run("stop", |application| application.stop()).await;
     }

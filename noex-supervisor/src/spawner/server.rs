@@ -177,7 +177,7 @@ impl GenServer for Spawner {
     type Call = SpawnerCall;
     type Cast = ();
 
-    const __OWNED_STOP_TIMEOUT: Duration = Duration::MAX;
+    const __OWNED_STOP_TIMEOUT: Option<Duration> = Some(Duration::MAX);
 
     async fn init(_args: (), cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         cx.node().vitals().guard_process("spawner", cx.pid());

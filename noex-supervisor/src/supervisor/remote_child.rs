@@ -223,7 +223,7 @@ impl RemoteChild {
             parent,
             id,
             name: self.name.clone(),
-            shutdown,
+            shutdown: shutdown.on_the_wire(),
         };
 
         let mut excluded = SortedSet::new();

@@ -164,7 +164,7 @@ fn a_stop_is_prepared_once_while_the_children_run() {
         let application = start(Shop::new(&["a"], &log), &node).await;
         log.taken();
         for done in ["prep_stop", ""] {
-            let prepared = ApplicationServer::prepare_stop(&application, Duration::MAX);
+            let prepared = ApplicationServer::prepare_stop(&application);
             prepared.await.unwrap();
             assert_eq!(log.taken(), done);
             assert!(node.whereis("a").is_some());
@@ -179,12 +179,10 @@ fn children_that_exceed_the_timeout_do_not_block_the_stop() {
     in_time(async |node: LocalNode, log: Log| {
         let application = start(Shop::new(&["stubborn"], &log), &node).await;
         log.taken();
-        let shutdown_timeout = Duration::from_secs(9);
-        let prepared = ApplicationServer::prepare_stop(&application, shutdown_timeout);
-        prepared.await.unwrap();
         let began = Instant::now();
+        node.begin_stop(began);
         stop(&application).await;
-        assert_eq!(began.elapsed().as_secs(), 9);
+        assert_eq!(began.elapsed().as_secs(), 11);
         assert_eq!(log.taken(), "prep_stop stop");
     });
 }

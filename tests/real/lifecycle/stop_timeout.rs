@@ -1,4 +1,4 @@
-//! `NOEX_STOP_TIMEOUT`, with `tests/programs/batch.rs`.
+//! The deadline of a shutdown and its exit code, with `tests/programs/batch.rs`.
 
 use std::time::{Duration, Instant};
 
@@ -23,29 +23,41 @@ fn start(plan: Plan, end: &str) -> Process {
 }
 
 #[test]
-#[ignore = "takes 12 s, which is more than a stop has by default"]
+#[ignore = "takes 25 s, which is more than a stop has by default"]
 fn contract_c89_with_more_time_a_stop_loses_no_item() {
     let programs = ["return", "signal", "signal and stop", "application"].map(|end| {
-        let plan = plan(115, end, "60000").variable("NOEX_STOP_TIMEOUT", "1m");
+        let plan = plan(250, end, "default").variable("NOEX_STOP_TIMEOUT", "1m");
         (end, start(plan, end))
     });
     for (end, mut process) in programs {
         let status = process.wait_within(Duration::from_mins(1));
         assert!(status.success(), "{end}: {}", process.log().text());
-        assert_eq!(process.output().text().lines().count(), 115, "{end}");
+        assert_eq!(process.output().text().lines().count(), 250, "{end}");
     }
 }
 
 #[test]
-fn contract_c89_with_the_setting_a_stop_that_kills_a_server_exits_with_1() {
-    for end in ["return", "stop", "signal", "application"] {
-        let strict = plan(1_000, end, "300").variable("NOEX_STOP_TIMEOUT", "0s");
-        let mut strict = start(strict, end);
-        let mut default = start(plan(1_000, end, "300"), end);
+fn contract_c89_a_stop_that_kills_a_server_exits_with_1() {
+    for end in ["return", "signal", "application"] {
+        let mut process = start(plan(1_000, end, "300"), end);
+        assert_eq!(process.wait_within(TIMEOUT).code(), Some(1), "{end}");
+        let log = process.log().text();
+        assert!(log.contains("servers were killed"), "{end}");
+    }
 
-        assert_eq!(strict.wait_within(TIMEOUT).code(), Some(1), "{end}");
-        assert!(strict.log().text().contains("servers were killed"), "{end}");
-        assert_eq!(default.wait_within(TIMEOUT).code(), Some(0), "{end}");
+    // This kill comes before the shutdown.
+    let mut process = start(plan(1_000, "stop", "300"), "stop");
+    assert_eq!(process.wait_within(TIMEOUT).code(), Some(0));
+}
+
+#[test]
+fn c101_a_backlog_of_more_than_5_s_is_handled_when_the_program_ends() {
+    let programs = ["return", "signal", "application"];
+    let programs = programs.map(|end| (end, start(plan(56, end, "default"), end)));
+    for (end, mut process) in programs {
+        let status = process.wait_within(2 * TIMEOUT);
+        assert!(status.success(), "{end}: {}", process.log().text());
+        assert_eq!(process.output().text().lines().count(), 56, "{end}");
     }
 }
 
@@ -57,11 +69,10 @@ fn contract_c98_after_a_signal_a_linked_child_handles_its_mailbox() {
 }
 
 #[test]
-#[ignore = "waits 15 s for a child with a long backlog"]
-fn contract_c98_killing_a_linked_child_is_logged_and_does_not_change_the_exit_code() {
-    let strict = plan(1_000, "linked", "0").variable("NOEX_STOP_TIMEOUT", "0s");
-    let mut process = start(strict, "linked");
-    assert_eq!(process.wait_within(2 * TIMEOUT).code(), Some(0));
+#[ignore = "waits 20 s for a child with a long backlog"]
+fn contract_c98_killing_a_linked_child_is_logged_and_exits_with_1() {
+    let mut process = start(plan(1_000, "linked", "0"), "linked");
+    assert_eq!(process.wait_within(3 * TIMEOUT).code(), Some(1));
     let log = process.log().text();
     assert!(
         log.contains("did not stop in time after its parent"),

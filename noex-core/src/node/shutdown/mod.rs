@@ -1,5 +1,11 @@
 //! How a node stops its processes, and how long it waits for them.
 
+mod clock;
+pub(super) mod watch;
+mod progress;
+mod standstill;
+mod entity_progress;
+mod overdue_kills;
 mod sequence;
 mod stop_order;
 pub(super) mod hang_watch;

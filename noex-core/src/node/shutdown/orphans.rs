@@ -7,31 +7,38 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 
+use super::watch::StopRule;
 use crate::call::deadline_after;
 use crate::event::EventKind;
 use crate::id::Pid;
 use crate::node::LocalNode;
 use crate::process::{AnyProcess, current_pid};
 use crate::report;
+use crate::sorted::SortedMap;
 
 impl LocalNode {
     /// Waits for the servers that stop because their parent has exited, and then for their children.
-    /// Kills those of a generation that have not ended after `each`, and all that are left after
-    /// `total`. For a server that stays in one handler, earlier waits count towards `each`.
-    ///
-    /// These kills are not [overdue kills](Self::overdue_kills), so they don't change the exit code.
+    /// Kills those that make no progress for `each`, and all that are left after `total`. For a server
+    /// that stays in one handler, earlier waits count towards `each`.
     ///
     /// # Cancel safety
     /// If the future is dropped, the servers continue to stop.
     #[doc(hidden)]
     pub async fn wait_for_orphans(&self, each: Duration, total: Duration) {
         let deadline = deadline_after(Instant::now(), total);
+        let mut watches = SortedMap::new();
         loop {
             let orphans = self.orphans();
             if orphans.is_empty() {
                 return;
             }
 
+            for pid in &orphans {
+                watches.entry(*pid).or_insert_with(|| {
+                    let watch = self.watch_stop(None, *pid, StopRule::Progress);
+                    watch.with_limits(each, deadline).unhurried()
+                });
+            }
             let stop_by = deadline.min(deadline_after(Instant::now(), each));
             self.wait_unless_hanging(&orphans, each, stop_by).await;
             let earliest_kill = self.inner().hang_watch.lock().earliest_kill(&orphans);
@@ -43,7 +50,10 @@ impl LocalNode {
 
             let now = Instant::now();
             let mut overdue = orphans;
-            overdue.retain(|pid| self.is_alive(*pid) && (now >= stop_by || self.is_stuck(*pid)));
+            overdue.retain(|pid| {
+                let next_look = watches.get_mut(pid).and_then(|watch| watch.look(now));
+                self.is_alive(*pid) && (next_look.is_none() || self.is_stuck(*pid))
+            });
             let mut descendants = Vec::new();
             for pid in &overdue {
                 descendants.extend(self.linked_servers(*pid));
@@ -62,6 +72,14 @@ impl LocalNode {
             self.kill_orphans(descendants, deadline).await;
             self.wait_for_overdue_owners(deadline).await;
         }
+    }
+
+    /// Returns `true` if `pid` is a running server of this node.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_server(&self, pid: Pid) -> bool {
+        self.process(pid)
+            .is_some_and(|process| is_server(&*process))
     }
 
     /// Returns the servers that are stopping, and that nothing else waits for.
@@ -108,12 +126,6 @@ impl LocalNode {
         running
     }
 
-    /// Returns `true` if `pid` or one of its ancestors is stopping because its parent has exited.
-    pub(super) fn is_below_orphan(&self, pid: Pid) -> bool {
-        let mut line = std::iter::successors(self.process(pid), |it| self.process(it.parent()?));
-        line.any(|process| self.stops_after_parent(&*process))
-    }
-
     pub(super) fn stops_after_parent(&self, process: &dyn AnyProcess) -> bool {
         let Some(parent) = process.parent() else {
             return false;
@@ -145,6 +157,7 @@ impl LocalNode {
             warn, self, EventKind::UncleanStop, %pid, server?, unhandled,
             "server did not stop in time after its parent: killing it"
         );
+        self.count_overdue_kill(pid);
         self.kill_at_limit(pid, deadline);
     }
 }

@@ -1,19 +1,20 @@
 //! The shutdown of a node: waits for open calls, and stops the processes.
 
-use std::iter::once;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 
 use super::stop_order::{Root, StopOrder};
+use super::watch::{StopRule, StopWatch};
 use crate::event::EventKind;
 use crate::exit::ExitReason;
 use crate::id::Pid;
 use crate::mailbox::Info;
-use crate::node::{Ended, LocalNode, runtimes};
+use crate::node::{LocalNode, runtimes};
 use crate::process::{StopLimit, current_pid};
 use crate::report;
+use crate::stop_budget::{StopBudget, StopMark};
 
 impl LocalNode {
     /// How long [`stop_processes`](Self::stop_processes) waits for processes that it has killed. A
@@ -53,28 +54,6 @@ impl LocalNode {
         self.inner().is_stopping_processes.load(Ordering::Relaxed)
     }
 
-    /// Records that the current process kills this many, because they did not stop in time.
-    #[doc(hidden)]
-    pub fn count_overdue_kills(&self, count: usize) {
-        self.count_overdue_kills_by(current_pid(), count);
-    }
-
-    pub(crate) fn count_overdue_kills_by(&self, killer: Option<Pid>, count: usize) {
-        // An orphan only stops in spare time, so nothing that it does may change the exit code.
-        if self.is_draining() && killer.is_some_and(|killer| self.is_below_orphan(killer)) {
-            return;
-        }
-        let kills = &self.inner().overdue_kills;
-        kills.fetch_add(count as u64, Ordering::Relaxed);
-    }
-
-    /// Returns how many processes were killed so far, because they did not stop in time.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn overdue_kills(&self) -> u64 {
-        self.inner().overdue_kills.load(Ordering::Relaxed)
-    }
-
     /// Returns `true` for a node of a test cluster.
     #[doc(hidden)]
     #[must_use]
@@ -96,7 +75,7 @@ impl LocalNode {
     /// linked with them end with them, and delay the next one if there is time to spare. Returns how
     /// many had to be killed.
     ///
-    /// A process that has not ended after `each` is killed. All that are left after `total` are
+    /// A process that makes no progress for `each` is killed. All that are left after `total` are
     /// killed at once. The method returns at most [`KILL_TIMEOUT`](Self::KILL_TIMEOUT) later, even
     /// if processes do not yield. After that, [`current`](Self::current) no longer finds this node
     /// through its tokio runtime.
@@ -120,19 +99,43 @@ impl LocalNode {
         each: Duration,
         total: Duration,
     ) -> usize {
+        self.stop_roots(kept, each, Some(Instant::now() + total))
+            .await
+    }
+
+    /// Like [`stop_processes_except`](Self::stop_processes_except), with the limits of the stop that
+    /// has [begun](Self::begin_stop).
+    #[doc(hidden)]
+    pub async fn stop_servers_except(&self, kept: Option<Pid>) {
+        self.stop_roots(kept, self.stop_budget().patience(), None)
+            .await;
+    }
+
+    async fn stop_roots(&self, kept: Option<Pid>, each: Duration, end: Option<Instant>) -> usize {
         let is_stopping = &self.inner().is_stopping_processes;
         is_stopping.store(true, Ordering::Relaxed);
-        let deadline = Instant::now() + total;
-        let mut order = StopOrder::new(self.roots(kept), total);
+        let deadline = || {
+            let end = end.or_else(|| self.stop_time(StopMark::Servers));
+            end.unwrap_or_else(Instant::now)
+        };
+        let ask = |root: Root| {
+            let watch = self.watch_stop(None, root.pid, StopRule::Progress);
+            self.ask_to_stop(root.pid);
+            match end {
+                Some(end) => watch.with_limits(each, end),
+                None => watch.of_root(StopBudget::DIRECT.patience()),
+            }
+        };
+        let mut order = StopOrder::new(self.roots(kept), deadline() - Instant::now());
 
         let mut killed = Vec::new();
         let mut children = self.orphans();
-        while Instant::now() < deadline
+        while Instant::now() < deadline()
             && let Some(root) = order.take_next()
         {
             if !children.is_empty() {
                 let began = Instant::now();
-                let limit = order.time_for_children(each, deadline - began);
+                let limit = order.time_for_children(each, deadline() - began);
                 self.wait_unless_hanging(&children, each, began + limit)
                     .await;
                 order.record_children(began.elapsed());
@@ -140,46 +143,42 @@ impl LocalNode {
             children = self.linked_servers(root.pid);
 
             let began = Instant::now();
-            let mut first = self.ask_to_stop(root, deadline.min(began + each));
-            let mut others = Vec::new();
-            if let Some(alone) = order.time_alone(root.server, deadline - began)
-                && began + alone < first.stop_by
-            {
-                if timeout_at(began + alone, &mut first.ended).await.is_ok() {
-                    order.record(began.elapsed());
-                    continue;
-                }
-                let stop_by = deadline.min(Instant::now() + each);
-                let together = order.take_type(root.server);
-                for root in &together {
-                    children.extend(self.linked_servers(root.pid));
-                }
-                others = self.ask_together(together, stop_by);
-            }
-
-            for mut asked in once(first).chain(others) {
-                if timeout_at(asked.stop_by, &mut asked.ended).await.is_err() {
-                    let Root { pid, server } = asked.root;
-                    report!(
-                        warn, self, EventKind::UncleanStop, %pid, server?,
-                        "process did not stop in time: killing it"
-                    );
-                    self.kill_overdue(pid, deadline);
-                    killed.push((pid, asked.ended));
-                    // Its remaining children may need the older servers.
-                    if self.has_grace_time(pid) {
-                        children.push(pid);
+            let mut asked = vec![ask(root)];
+            if let Some(alone) = order.time_alone(root.server, deadline() - began) {
+                let first = timeout_at(began + alone, asked[0].ends_in_time());
+                if first.await.is_err() {
+                    let together = order.take_type(root.server);
+                    self.log_together(&together);
+                    for root in together {
+                        children.extend(self.linked_servers(root.pid));
+                        asked.push(ask(root));
                     }
                 }
             }
+
+            let mut kill = |pid| {
+                let server = root.server;
+                report!(
+                    warn, self, EventKind::UncleanStop, %pid, server?,
+                    "process did not stop in time: killing it"
+                );
+                killed.push((pid, self.ended(pid)));
+                self.kill_overdue(pid, deadline());
+                // Its remaining children may need the older servers.
+                if self.has_grace_time(pid) {
+                    children.push(pid);
+                }
+            };
+            StopWatch::wait_for_all(asked, &mut kill).await;
             order.record(began.elapsed());
         }
 
         if killed.is_empty() {
-            let stop_by = deadline.min(Instant::now() + each);
+            let stop_by = deadline().min(Instant::now() + each);
             self.wait_for_exiting(each, stop_by).await;
         }
 
+        let deadline = deadline();
         let left = order.into_left();
         if !left.is_empty() {
             let processes = left.len();
@@ -188,7 +187,6 @@ impl LocalNode {
                 self,
                 EventKind::UncleanStop,
                 processes,
-                ?total,
                 "processes did not stop in time: killing all that are left"
             );
         }
@@ -265,32 +263,24 @@ impl LocalNode {
             .is_some_and(|process| process.mailbox().header.is_exiting())
     }
 
-    fn ask_together(&self, roots: Vec<Root>, stop_by: Instant) -> Vec<Asked> {
+    fn log_together(&self, roots: &[Root]) {
         crate::info!(
             node = %self.id(), server = roots.first().and_then(|root| root.server),
             processes = roots.len(),
             "too little time to stop servers one by one: stopping the rest of this type together"
         );
-        let ask = |root| self.ask_to_stop(root, stop_by);
-        roots.into_iter().map(ask).collect()
     }
 
-    fn ask_to_stop(&self, root: Root, stop_by: Instant) -> Asked {
-        let ended = self.ended(root.pid);
-        if self.is_plain_worker(root.pid) {
-            self.hide_exits_from_peers(root.pid);
+    fn ask_to_stop(&self, pid: Pid) {
+        if self.is_plain_worker(pid) {
+            self.hide_exits_from_peers(pid);
         }
-        let reason = if self.has_remote_parent(root.pid) {
+        let reason = if self.has_remote_parent(pid) {
             ExitReason::node_stopping()
         } else {
             ExitReason::Shutdown
         };
-        self.post(root.pid, Info::Stop(reason));
-        Asked {
-            root,
-            ended,
-            stop_by,
-        }
+        self.post(pid, Info::Stop(reason));
     }
 
     fn has_remote_parent(&self, pid: Pid) -> bool {
@@ -304,11 +294,9 @@ impl LocalNode {
     }
 
     fn kill_overdue(&self, pid: Pid, deadline: Instant) {
+        self.count_overdue_kill(pid);
         if self.is_plain_worker(pid) {
-            // Its parent treats it as lost with its node either way, so the stop has not failed.
             self.hide_exits_from_peers(pid);
-        } else {
-            self.count_overdue_kills_by(None, 1);
         }
 
         if self.has_remote_parent(pid) {
@@ -329,12 +317,4 @@ impl LocalNode {
         let linked = false;
         self.exit_signal(pid, self.pid(), ExitReason::Killed, linked);
     }
-}
-
-/// A process that was asked to stop.
-struct Asked {
-    root: Root,
-    ended: Ended,
-    /// When it is killed.
-    stop_by: Instant,
 }

@@ -12,3 +12,4 @@ mod oldest;
 mod random_trees;
 mod talker;
 mod random_failures;
+mod deadline;

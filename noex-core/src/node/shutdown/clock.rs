@@ -1,0 +1,119 @@
+//! `StopClock`: the deadline of a stopping node, and what its `StopWatch`es share.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep_until};
+
+use super::standstill::Standstill;
+use crate::id::Pid;
+use crate::node::LocalNode;
+use crate::sorted::SortedMap;
+use crate::stop_budget::{StopBudget, StopMark};
+
+#[derive(Default)]
+pub(super) struct StopClock {
+    pub(super) state: Mutex<State>,
+    begun: Notify,
+}
+
+#[derive(Default)]
+pub(super) struct State {
+    pub(super) budget: StopBudget,
+    /// From when the budget counts. `None` until the node stops.
+    origin: Option<Instant>,
+    pub(super) last_progress: Option<Instant>,
+    /// The processes that wait for the stop of their children, each with the number of these.
+    pub(super) waiters: SortedMap<Pid, usize>,
+    pub(super) standstill: Standstill,
+}
+
+impl State {
+    pub(super) fn time_of(&self, mark: StopMark) -> Option<Instant> {
+        Some(self.origin? + self.budget.time_of(mark))
+    }
+
+    pub(super) fn note_progress(&mut self, now: Instant) {
+        self.last_progress = Some(now);
+        if self.budget.is_lifted() && self.origin.is_some() {
+            self.origin = self.origin.max(Some(now));
+        }
+    }
+}
+
+impl LocalNode {
+    pub(super) fn stop_clock(&self) -> Arc<StopClock> {
+        self.extension_or_default()
+    }
+
+    /// Sets the budget for a stop that begins later. Its patience applies from now on.
+    #[doc(hidden)]
+    pub fn plan_stop(&self, budget: StopBudget) {
+        self.stop_clock().state.lock().budget = budget;
+    }
+
+    /// Returns the budget of the current or the planned stop.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stop_budget(&self) -> StopBudget {
+        self.stop_clock().state.lock().budget
+    }
+
+    /// Starts the clock, with the [planned](Self::plan_stop) budget that counts from `asked`.
+    #[doc(hidden)]
+    pub fn begin_stop(&self, asked: Instant) {
+        let clock = self.stop_clock();
+        clock.state.lock().origin = Some(asked);
+        clock.begun.notify_waiters();
+    }
+
+    /// Gives a lifted stop a fixed deadline, which counts from now.
+    #[doc(hidden)]
+    pub fn fix_stop_deadline(&self) {
+        let clock = self.stop_clock();
+        let mut state = clock.state.lock();
+        state.note_progress(Instant::now());
+        state.budget = state.budget.fixed();
+    }
+
+    /// Records that work from before the stop has finished. This postpones a lifted deadline.
+    #[doc(hidden)]
+    pub fn note_stop_progress(&self) {
+        self.stop_clock().state.lock().note_progress(Instant::now());
+    }
+
+    /// Returns the time of `mark`, or `None` if the node does not stop. It can still become later.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stop_time(&self, mark: StopMark) -> Option<Instant> {
+        self.stop_clock().state.lock().time_of(mark)
+    }
+
+    /// Returns the time until `mark`, or zero if the node does not stop.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stop_time_left(&self, mark: StopMark) -> Duration {
+        let time = self.stop_time(mark);
+        time.map_or(Duration::ZERO, |time| time.duration_since(Instant::now()))
+    }
+
+    /// Waits until the node stops, and has reached `mark`.
+    ///
+    /// # Cancel safety
+    /// Dropping the future has no effect.
+    #[doc(hidden)]
+    pub async fn until_stop_time(&self, mark: StopMark) {
+        let clock = self.stop_clock();
+        loop {
+            let begun = clock.begun.notified();
+            let time = clock.state.lock().time_of(mark);
+            match time {
+                None => begun.await,
+                Some(time) if time <= Instant::now() => return,
+                Some(time) => sleep_until(time).await,
+            }
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! Counts the kills by a time limit that lose work. During a shutdown, they make the program fail.
+
+use std::sync::atomic::Ordering;
+
+use super::watch::is_program_server;
+use crate::id::Pid;
+use crate::node::LocalNode;
+use crate::process::AnyProcess;
+
+impl LocalNode {
+    /// Records that a time limit is about to kill `pid`, which was asked to stop. This only counts if
+    /// it, or a server below it, has queued messages, a `terminate`, or a state to move or store.
+    #[doc(hidden)]
+    pub fn count_overdue_kill(&self, pid: Pid) {
+        // Nothing is known about a process of another node.
+        let is_remote = pid.creation() != self.creation();
+        let below = self.linked_descendants(pid);
+        let mut tree = self.process(pid).into_iter().chain(below);
+        if is_remote || tree.any(|process| has_work(&*process)) {
+            self.count_overdue_kills(1);
+        }
+    }
+
+    /// Records that a time limit has cost this many servers their messages or their state.
+    #[doc(hidden)]
+    pub fn count_overdue_kills(&self, count: usize) {
+        let kills = &self.inner().overdue_kills;
+        kills.fetch_add(count as u64, Ordering::Relaxed);
+    }
+
+    /// Returns how many servers have lost work so far, because they did not stop in time.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn overdue_kills(&self) -> u64 {
+        self.inner().overdue_kills.load(Ordering::Relaxed)
+    }
+}
+
+fn has_work(process: &dyn AnyProcess) -> bool {
+    let mailbox = process.mailbox();
+    // A process with a closed mailbox is past its `terminate`.
+    if !is_program_server(process) || mailbox.is_closed() {
+        return false;
+    }
+    let process_type = process.origin().process_type();
+    let requests = usize::from(mailbox.header.is_stop_queued());
+    process_type.skipped_terminate.is_some() || process_type.keeps_state || mailbox.len() > requests
+}
