@@ -67,8 +67,6 @@ fn channel(name: &str, first_track: u64) -> Start<Supervisor> {
     Supervisor::builder()
         // The encoder depends on the playlist, so it restarts whenever the playlist does.
         .strategy(Strategy::RestForOne)
-        // Messages to the playlist wait while it restarts or moves, instead of failing.
-        .keep_global_names()
         .child(playlist)
         .child(encoder)
         .start()

@@ -13,7 +13,7 @@ use noex_gen_server::{Address, Dest, GenServer, HolderChange, Name, Whereis};
 use crate::holder_check::check_holder;
 use crate::published::PublishedName;
 use crate::standby::Standby;
-use crate::{Detour, ItemRouter, Registry};
+use crate::{Detour, ItemRouter, Refusal, Registry};
 
 /// How long a call waits before it tries the same holder again, after the connection to the
 /// holder's node was lost, or while its store is not known.
@@ -29,8 +29,8 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(50);
 /// While a local `Supervisor` restarts the holder, the name is unregistered, and a call fails with
 /// [`CallError::NoProcess`]. Use [`wait_for_holder`](Self::wait_for_holder) to wait for the new
 /// process. A call to a child of a `DistributedSupervisor` waits for the restart automatically. So
-/// does a call to a worker in that child's supervision tree, if the worker's supervisor uses
-/// `keep_global_names`.
+/// does a call to a worker in that child's supervision tree, except that callers on the
+/// worker's node get `NoProcess` while it backs off.
 ///
 /// # Examples
 /// ```
@@ -155,7 +155,8 @@ impl<S: GenServer, N: AsRef<str>> Dest<S> for Global<N> {
         if *error != CallError::Draining && !found.is_item && !found.is_awaited {
             return None;
         }
-        if *error == CallError::NoProcess && found.is_finished() {
+        if *error == CallError::NoProcess && (found.is_finished() || Refusal::applies(&node, &name))
+        {
             return None;
         }
 

@@ -11,6 +11,10 @@ pub trait ItemRouter: Send + Sync {
 
     /// Sends messages from a mailbox to the holder of `name`, before those that wait for it.
     fn forward(&self, node: &LocalNode, name: &str, mail: Vec<Mail>);
+
+    /// Takes out those of the messages that wait for `name` which are `wanted`. That function runs
+    /// under a lock.
+    fn withdraw(&self, name: &str, wanted: &mut dyn FnMut(&Mail) -> bool) -> Vec<Mail>;
 }
 
 /// The way of a message through an [`ItemRouter`].

@@ -50,11 +50,6 @@ impl NameKeeper {
         self.change(names, KeptChange::Expect(worker));
     }
 
-    /// Releases names that are about to become ordinary ones.
-    pub fn release(&self, names: Vec<Arc<str>>) {
-        self.change(names, KeptChange::Release);
-    }
-
     /// Releases names that no worker will use, and makes their waiting messages fail.
     pub fn retire(&self, node: &LocalNode, names: Vec<Arc<str>>) {
         self.change(names.clone(), KeptChange::Retire);
@@ -97,6 +92,15 @@ impl NameKeeper {
         }
         for mail in mail {
             mail.fail(node, &CallError::NoProcess);
+        }
+    }
+
+    /// Takes out those of the messages that wait on this node for a holder of `name` which are
+    /// `wanted`. That function runs under a lock.
+    pub fn withdraw(&self, name: &str, wanted: &mut dyn FnMut(&Mail) -> bool) -> Vec<Mail> {
+        match self.registry.router.get() {
+            Some(router) if self.registry.whereis(name).is_none() => router.withdraw(name, wanted),
+            Some(_) | None => Vec::new(),
         }
     }
 

@@ -33,6 +33,7 @@ mod waiters;
 mod standby;
 mod items;
 mod kept_names;
+mod refusal;
 mod item_observer;
 mod item_router;
 mod holder_check;
@@ -56,6 +57,8 @@ pub use item_router::{Detour, ItemRouter};
 pub use items::Item;
 #[doc(hidden)]
 pub use kept_names::NameKeeper;
+#[doc(hidden)]
+pub use refusal::Refusal;
 pub use presence::{Presence, PresenceError, PresenceWatcher};
 pub use proto::{ClaimHistory, GroupEvent, ItemEvent, ItemHolder};
 #[doc(hidden)]

@@ -7,7 +7,7 @@ pub use crate::outages::{DownChild, Failure, Outages, STREAK_MEMORY, down_childr
 pub use crate::outages::{SlowStart, slow_starts, watch_start};
 pub use crate::schedule::Schedule;
 pub use crate::stop_child::{stop_child_with, stop_children};
-pub use crate::subtree::{Root, Subtree};
+pub use crate::subtree::{Root, Subtree, WorkerKey};
 pub use crate::supervisor::child_spec::{Movable, PlacedSpec};
 pub use crate::supervisor::has_given_up;
 pub use crate::supervisor::pool_backlog::{PoolBacklog, pool_backlogs};

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use noex_core::mailbox::Info;
 use noex_core::sorted::{SortedMap, SortedSet};
+use noex_core::stop_budget::StopMark;
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
 use noex_durable::{Residences, States, Store, Urgency, Vacate};
 use noex_registry::{ItemHolder, NameKeeper, Registry};
@@ -26,7 +27,7 @@ use super::route_children;
 use super::table::courier_of;
 use crate::dynamic::{Update, item_of, states_of};
 use crate::host::{
-    AnyState, Change, Decoded, Done, End, Fate, Leaving, Packed, Posted, Prepared, Servers,
+    AnyState, Change, Decoded, Done, End, Fate, Leaving, Packed, Posted, Prepared, Remaining, Servers,
 };
 use crate::plan::{self, ItemId};
 
@@ -165,7 +166,7 @@ impl Children {
 impl Drop for Children {
     fn drop(&mut self) {
         // They end by themselves.
-        drop(self.residences.stop());
+        drop(self.residences.stop(&self.node));
 
         let node = &self.node;
         let may_have_caretaker = self.may_have_caretaker();
@@ -280,12 +281,11 @@ impl Servers for Children {
             }
         };
         let packed = local.pack(&self.node, state);
-        if local.subtree.plain_name().is_none() && local.named_children.is_empty() {
+        if local.named_children.is_empty() {
             return Box::pin(ready(packed));
         }
 
-        // If the next host still saw the workers' names, they would stand by and start in any order.
-        // A movable child would fail to start its own children.
+        // If the next host still saw their names, a movable child would fail to start its children.
         let registry = Arc::clone(&self.registry);
         Box::pin(async move {
             registry.announce_briefly(None).await;
@@ -338,8 +338,17 @@ impl Servers for Children {
         }
     }
 
+    fn has_mail(&self, item: &str) -> bool {
+        let local = self.children.get(item).and_then(|child| child.local.as_ref());
+        local.is_some_and(|local| local.has_mail())
+    }
+
+    fn remaining(&self) -> Remaining {
+        self.remaining_children()
+    }
+
     fn stop_all(&mut self) -> Done {
-        let residences = self.residences.stop();
+        let residences = self.residences.stop(&self.node);
         let servers = self.stop_servers();
         let helpers = self.stop_helpers();
         Box::pin(async {
@@ -364,10 +373,14 @@ impl Servers for Children {
     }
 
     fn finish_handover(&mut self) -> Done {
-        let residences = self.residences.stop();
+        let residences = self.residences.stop(&self.node);
         let removals = self.listed.await_removals();
-        Box::pin(async {
-            residences.await;
+        // A node that stops waits for the attempts after the handover.
+        let is_node_stopping = self.node.stop_time(StopMark::Interrupt).is_some();
+        Box::pin(async move {
+            if !is_node_stopping {
+                residences.await;
+            }
             removals.await;
         })
     }

@@ -12,7 +12,7 @@ use noex_core::{CallError, Creation, EventKind, ExitReason, LocalNode, report};
 use noex_gen_server::ending::Seat;
 use noex_gen_server::mail::Mail;
 use noex_gen_server::moving::State;
-use noex_supervisor::parts::{Movable, Root, Subtree};
+use noex_supervisor::parts::{Movable, Root, Subtree, WorkerKey};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -49,6 +49,25 @@ struct Parcel {
     /// The mailboxes of the workers below the child, by their kept names.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     workers: BTreeMap<Arc<str>, Vec<Carried>>,
+    /// The states of those workers that are movable.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    worker_states: BTreeMap<Arc<str>, Bytes>,
+    /// The movable workers without a global name, by their paths.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    unnamed: BTreeMap<Arc<str>, Unnamed>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Unnamed {
+    state: Option<Bytes>,
+    mail: Vec<Carried>,
+}
+
+/// What has arrived for one worker. Its state is only decoded when it starts.
+#[derive(Debug)]
+struct ArrivedWorker {
+    state: Option<Bytes>,
+    mail: Vec<Mail>,
 }
 
 /// A decoded [`Parcel`].
@@ -59,7 +78,7 @@ pub(super) struct Arrival {
     /// The state of a suspected child. No code of the program sees it until the child's delay is over.
     pub(super) undecoded: Option<Bytes>,
     mail: Vec<Mail>,
-    workers: SortedMap<Arc<str>, Vec<Mail>>,
+    workers: SortedMap<WorkerKey, ArrivedWorker>,
 }
 
 impl Arrival {
@@ -80,7 +99,7 @@ impl Arrival {
 
     /// Like [`Self::decode`], but leaves the state [undecoded](Self::undecoded).
     pub(super) fn unpack(node: &LocalNode, bytes: &[u8]) -> (Self, Vec<CallError>) {
-        let parcel = match decode_value::<Parcel>(bytes) {
+        let mut parcel = match decode_value::<Parcel>(bytes) {
             Ok(parcel) => parcel,
             Err(error) => return (Self::default(), vec![error]),
         };
@@ -93,7 +112,16 @@ impl Arrival {
 
         arrival.mail = unpack_mail(node, parcel.mail);
         for (name, mail) in parcel.workers {
-            arrival.workers.insert(name, unpack_mail(node, mail));
+            let worker = ArrivedWorker {
+                state: parcel.worker_states.remove(&name),
+                mail: unpack_mail(node, mail),
+            };
+            arrival.workers.insert(WorkerKey::Name(name), worker);
+        }
+        for (path, Unnamed { state, mail }) in parcel.unnamed {
+            let mail = unpack_mail(node, mail);
+            let worker = ArrivedWorker { state, mail };
+            arrival.workers.insert(WorkerKey::Path(path), worker);
         }
         (arrival, Vec::new())
     }
@@ -105,7 +133,13 @@ impl Arrival {
 
     /// Returns the kept names of the workers.
     pub(super) fn names(&self) -> Vec<Arc<str>> {
-        self.workers.keys().cloned().collect()
+        let mut names = Vec::new();
+        for key in self.workers.keys() {
+            if let WorkerKey::Name(name) = key {
+                names.push(Arc::clone(name));
+            }
+        }
+        names
     }
 
     /// Puts what has arrived into the seats, for the next processes.
@@ -118,23 +152,18 @@ impl Arrival {
             undecoded: _,
         } = self;
         if let Some(from) = from {
-            let all = mail.iter().chain(workers.values().flatten());
+            let all = mail
+                .iter()
+                .chain(workers.values().flat_map(|worker| &worker.mail));
             for message in all.filter_map(Mail::to_message) {
                 node.confirm_handles(from, &message.replies);
             }
         }
-        for (name, mail) in workers {
-            subtree.add_arrived(name).lock().mail.extend(mail);
+        for (key, worker) in workers {
+            let state = worker.state.map(State::encoded);
+            fill(&subtree.add_arrived(key), state, worker.mail);
         }
-
-        let mut remains = seat.lock();
-        remains.mail.extend(mail);
-        // A previous state is dropped after the lock is released.
-        let _previous = match state {
-            Some(state) => remains.state.replace(state),
-            None => None,
-        };
-        drop(remains);
+        fill(seat, state, mail);
     }
 }
 
@@ -155,18 +184,13 @@ impl LocalChild {
 
     /// Encodes the state, and keeps it.
     pub(super) fn encode_state(&self) -> Result<Option<Bytes>, CallError> {
-        let state = self.seat.lock().state.take();
-        let bytes = match &state {
-            Some(state) => state.encode().map(Some),
-            None => Ok(self.undecoded.clone()),
-        };
-        self.seat.lock().state = state;
-        bytes
+        Ok(encode_state(&self.seat)?.or_else(|| self.undecoded.clone()))
     }
 
     pub(super) fn pack(&mut self, node: &LocalNode, state: Option<Bytes>) -> Option<Bytes> {
         self.is_packed = true;
-        let seats = self.subtree.seats();
+        let mut seats = self.subtree.seats();
+        seats.retain(|(key, seat)| matches!(key, WorkerKey::Name(_)) || !is_empty(seat));
         let has_mail = !seats.is_empty() || !self.seat.lock().mail.is_empty();
         if state.is_none() && !has_mail {
             return Some(Bytes::new());
@@ -190,8 +214,27 @@ impl LocalChild {
 
         let mail = pack_seat(&self.seat);
         let mut workers = BTreeMap::new();
-        for (name, seat) in seats {
-            workers.insert(name, pack_seat(&seat));
+        let mut worker_states = BTreeMap::new();
+        let mut unnamed = BTreeMap::new();
+        for (key, seat) in seats {
+            let mail = pack_seat(&seat);
+            // One worker must not keep the others and their messages from moving.
+            let state = encode_state(&seat).unwrap_or_else(|error| {
+                report!(
+                    error, node, EventKind::StateLost, worker = key.as_str(), %error,
+                    "state can't be encoded: the worker starts without it on the next node"
+                );
+                None
+            });
+            match key {
+                WorkerKey::Name(name) => {
+                    worker_states.extend(state.map(|state| (Arc::clone(&name), state)));
+                    workers.insert(name, mail);
+                }
+                WorkerKey::Path(path) => {
+                    unnamed.insert(path, Unnamed { state, mail });
+                }
+            }
         }
         let from = node.creation();
         encode_value(&Parcel {
@@ -199,6 +242,8 @@ impl LocalChild {
             state,
             mail,
             workers,
+            worker_states,
+            unnamed,
         })
         .ok()
     }
@@ -220,6 +265,7 @@ impl LocalChild {
                 for (name, seat) in self.named_seats(item) {
                     forward_calls(node, &name, take_mail(&seat));
                 }
+                self.fail(node, &CallError::NoProcess, |_| true);
             }
         }
         if matches!(fate, Fate::Lost) {
@@ -253,6 +299,7 @@ impl LocalChild {
         if needs_parcel {
             self.deposit(node, item);
         } else {
+            self.fail(node, &CallError::NoProcess, |_| true);
             self.report_lost_state(node, item);
         }
     }
@@ -316,13 +363,19 @@ impl LocalChild {
         }
     }
 
+    /// Returns `true` if messages wait in the seats, and no other host may have them.
+    pub(super) fn has_mail(&self) -> bool {
+        let has_mail = |seat: &Seat| seat.lock().mail.iter().any(|mail| !mail.is_wake_up());
+        !self.is_packed && self.seats().iter().any(has_mail)
+    }
+
     /// Records that the last offer has failed.
     pub(super) const fn unpack(&mut self) {
         self.is_packed = false;
     }
 
     fn report_lost_state(&self, node: &LocalNode, item: &str) {
-        if self.seat.lock().state.is_some() {
+        if self.seats().iter().any(|seat| seat.lock().state.is_some()) {
             report!(
                 warn,
                 node,
@@ -335,7 +388,11 @@ impl LocalChild {
 
     fn named_seats(&self, item: &str) -> Vec<(Arc<str>, Seat)> {
         let mut seats = vec![(item.into(), self.seat.clone())];
-        seats.extend(self.subtree.seats());
+        for (key, seat) in self.subtree.seats() {
+            if let WorkerKey::Name(name) = key {
+                seats.push((name, seat));
+            }
+        }
         seats
     }
 
@@ -345,6 +402,42 @@ impl LocalChild {
         seats.extend(self.subtree.seats().into_iter().map(|(_, seat)| seat));
         seats
     }
+}
+
+/// Returns `false` if a parcel has nothing but the names of workers.
+pub(super) fn has_content(parcel: &[u8]) -> bool {
+    let Ok(parcel) = decode_value::<Parcel>(parcel) else {
+        return true;
+    };
+    parcel.state.is_some()
+        || !parcel.mail.is_empty()
+        || parcel.workers.values().any(|mail| !mail.is_empty())
+        || !parcel.worker_states.is_empty()
+        || !parcel.unnamed.is_empty()
+}
+
+fn is_empty(seat: &Seat) -> bool {
+    let remains = seat.lock();
+    remains.state.is_none() && remains.mail.is_empty()
+}
+
+fn fill(seat: &Seat, state: Option<State>, mail: Vec<Mail>) {
+    let mut remains = seat.lock();
+    remains.mail.extend(mail);
+    // A previous state is dropped after the lock is released.
+    let _previous = match state {
+        Some(state) => remains.state.replace(state),
+        None => None,
+    };
+    drop(remains);
+}
+
+/// Encodes the state in `seat`, and leaves it there.
+fn encode_state(seat: &Seat) -> Result<Option<Bytes>, CallError> {
+    let state = seat.lock().state.take();
+    let bytes = state.as_ref().map(State::encode).transpose();
+    seat.lock().state = state;
+    bytes
 }
 
 fn unpack_mail(node: &LocalNode, mail: Vec<Carried>) -> Vec<Mail> {

@@ -135,7 +135,10 @@ impl Children {
             Output::ExtendInitTimeout => child.local().slow_inits += 1,
             Output::FailMail(reason) => child.local().start_failed(node, &reason),
 
-            Output::StopForMove(pid) => self.stop_for_move(item, pid),
+            Output::StopForMove(pid) => {
+                child.local().subtree.expect_next_host();
+                self.stop_for_move(item, pid);
+            }
             Output::Evict { pid, winner } => self.evict(item, pid, winner),
             Output::ShutDown(pid) => self.shut_down(item, pid),
             Output::ShutDownInit => {

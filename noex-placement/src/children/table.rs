@@ -10,7 +10,7 @@ use noex_core::sorted::SortedSet;
 use noex_core::{CallError, Creation, EventKind, LocalNode, Pid, Target, report, task};
 use noex_durable::Store;
 use noex_gen_server::mail::Mail;
-use noex_registry::{Detour, ItemHolder, ItemObserver, ItemRouter, Registry};
+use noex_registry::{Detour, ItemHolder, ItemObserver, ItemRouter, Refusal, Registry};
 use parking_lot::Mutex;
 
 use super::kept::Kept;
@@ -127,6 +127,16 @@ impl ItemRouter for Courier<Names> {
         }
     }
 
+    fn withdraw(&self, name: &str, wanted: &mut dyn FnMut(&Mail) -> bool) -> Vec<Mail> {
+        let courier = self.erased();
+        match id_of(name) {
+            Some(id) if courier.route_state(&id) == RouteState::HasMail => {
+                courier.withdraw(&id, wanted)
+            }
+            Some(_) | None => Vec::new(),
+        }
+    }
+
     fn detour(&self, node: &LocalNode, name: &str, holder: Option<Pid>) -> Option<Detour> {
         let courier = self.erased();
         let id = id_of(name)?;
@@ -169,6 +179,15 @@ impl Seats for Names {
 
     fn is_open(&self, node: &LocalNode, slot: u16, name: &[u8]) -> bool {
         self.holder(slot, name) == Some(node.creation())
+    }
+
+    fn before_call(&self, _: &Courier, node: &LocalNode, to: &KeyedId) -> Result<(), CallError> {
+        if self.whereis(&to.key.0).is_none()
+            && str::from_utf8(&to.key.0).is_ok_and(|name| Refusal::applies_to_all(node, name))
+        {
+            return Err(CallError::NoProcess);
+        }
+        Ok(())
     }
 
     fn accept(&self, _: &Courier, node: &LocalNode, held: Held) -> Result<(), Box<Refused>> {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use noex_core::mailbox::Line;
 use noex_core::{CallError, Encoded, LocalNode};
+use noex_gen_server::mail::Mail;
 use parking_lot::Mutex;
 
 use super::Held;
@@ -86,6 +87,20 @@ impl Queue {
 
     pub(crate) fn take(&mut self) -> VecDeque<Held> {
         mem::take(&mut self.items)
+    }
+
+    /// Takes out the messages that are `wanted`.
+    pub(super) fn withdraw(&mut self, wanted: &mut dyn FnMut(&Mail) -> bool) -> Vec<Mail> {
+        let mut withdrawn = Vec::new();
+        let mut index = 0;
+        while let Some(held) = self.items.get(index) {
+            if wanted(&held.mail) {
+                withdrawn.extend(self.items.remove(index).map(|held| held.mail));
+            } else {
+                index += 1;
+            }
+        }
+        withdrawn
     }
 
     /// Drops the wake-ups, so that a node that stops does not wait for them.

@@ -105,6 +105,20 @@ impl Courier {
         self.visit_soon(node, item);
     }
 
+    /// Takes out those of the messages that wait for `to` which are `wanted`.
+    pub(crate) fn withdraw(
+        &self,
+        to: &KeyedId,
+        wanted: &mut dyn FnMut(&Mail) -> bool,
+    ) -> Vec<Mail> {
+        self.with_route(to.slot, self.name_of(to), |route| {
+            match route.queues.get_mut(&to.key) {
+                Some(queue) => queue.withdraw(wanted),
+                None => Vec::new(),
+            }
+        })
+    }
+
     pub(super) fn take_back(&self, node: &LocalNode, call: EntityCall) {
         let to = self.id(call.to.slot & !FORWARDED, call.to.key.clone());
         if to.slot >= SLOTS {

@@ -1,6 +1,6 @@
 //! `Boundary`: marks a process as a remote child.
 //!
-//! `keep_global_names` ends above the mark. A remote child can run on its supervisor's node, but
+//! Kept names end above the mark. A remote child can run on its supervisor's node, but
 //! its next process may run elsewhere, so the names below it must not follow an enclosing
 //! distributed child. A stopping node also reads the mark, and tells the supervisor why the child
 //! has exited.

@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock, Weak};
 
 use noex_core::sorted::SortedMap;
-use noex_core::{EventKind, LocalNode, NameError, Pid, report};
+use noex_core::{LocalNode, NameError, Pid};
 use noex_gen_server::Name;
 use noex_registry::NameKeeper;
 use parking_lot::{Mutex, RwLock};
@@ -17,8 +17,11 @@ pub(crate) struct Branch {
     pub(super) keeper: NameKeeper,
     /// The process, followed by its ancestors up to the distributed child.
     pub(super) line: Vec<Pid>,
-    /// Whether this supervisor or one above it has `keep_global_names`.
-    pub(crate) keeps_names: bool,
+    /// The IDs that lead from the distributed child to this supervisor, each followed by a slash.
+    /// `None` if the IDs of its children may mean other children on the next node.
+    pub(super) path: Option<String>,
+    /// The IDs of its children, if it has a path.
+    pub(super) ids: Mutex<SortedMap<Pid, Arc<str>>>,
     /// The last child that was stopped for a restart.
     restarted: Mutex<Option<Pid>>,
     all: Arc<Branches>,
@@ -30,7 +33,7 @@ struct Branches(RwLock<SortedMap<Pid, Weak<Branch>>>);
 
 impl Branch {
     /// Adds the branch of a starting supervisor. Returns `None` outside of a distributed child.
-    pub(crate) fn join(node: &LocalNode, supervisor: Pid, keeps_names: bool) -> Option<Arc<Self>> {
+    pub(crate) fn join(node: &LocalNode, supervisor: Pid, is_static: bool) -> Option<Arc<Self>> {
         let all = node.extension::<Branches>()?;
         let mut line = Vec::new();
         let mut pid = supervisor;
@@ -45,13 +48,20 @@ impl Branch {
             line.push(pid);
             pid = node.parent_of(pid)?;
         };
+        let path = match line[..] {
+            _ if !is_static => None,
+            [] => Some(String::new()),
+            [child] => above.path_of(child),
+            [..] => None,
+        };
         line.extend(&above.line);
 
         let branch = Self {
             subtree: above.subtree.clone(),
             keeper: above.keeper.clone(),
             line,
-            keeps_names: keeps_names || above.keeps_names,
+            path,
+            ids: Mutex::default(),
             restarted: Mutex::default(),
             all,
         };
@@ -86,24 +96,11 @@ impl Branch {
         false
     }
 
-    /// Returns `true` if the distributed child stops to leave this node, and the states of its
-    /// workers should be logged as lost.
-    pub(crate) fn leaves_states_behind(&self) -> bool {
-        self.subtree.is_leaving()
-    }
-
-    /// Logs that the state of a movable `child` of this supervisor stays behind.
-    pub(crate) fn report_lost_state(&self, node: &LocalNode, child: &str) {
-        let item = self.keeper.item();
-        report!(
-            warn,
-            node,
-            EventKind::StateLost,
-            item,
-            child,
-            "state dropped: a movable server below a distributed child does not move; make it \
-             durable, or a distributed child itself"
-        );
+    /// Returns the path of a `child` that is a supervisor.
+    fn path_of(&self, child: Pid) -> Option<String> {
+        let path = self.path.as_ref()?;
+        let id = Arc::clone(self.ids.lock().get(&child)?);
+        Some(format!("{path}{id}/"))
     }
 
     fn add(self) -> Arc<Self> {
@@ -147,7 +144,8 @@ impl Name for Root {
             subtree: self.subtree.clone(),
             keeper: self.keeper.clone(),
             line: vec![pid],
-            keeps_names: false,
+            path: None,
+            ids: Mutex::default(),
             restarted: Mutex::default(),
             all: node.extension_or_default(),
         };

@@ -1,12 +1,13 @@
-//! The supervisors and workers below a distributed child, whose global names and mailboxes move
-//! with it. The rules are in `docs/design/nested-workers.md`.
+//! The supervisors and workers below a distributed child, whose global names, mailboxes and states
+//! move with it. The rules are in `docs/design/nested-workers.md`.
 
 mod names;
 mod branch;
 mod worker;
+mod blocking_calls;
 
 pub use branch::Root;
-pub use names::Subtree;
+pub use names::{Subtree, WorkerKey};
 
 pub(crate) use branch::Branch;
 pub(crate) use worker::{NestedStart, Worker};

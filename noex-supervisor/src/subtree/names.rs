@@ -1,14 +1,16 @@
-//! `Subtree`: the global names below a distributed child, and the messages that wait for them.
+//! `Subtree`: the workers below a distributed child, and the messages and states that wait for them.
 
 use std::collections::BTreeSet;
 use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::mailbox::Info;
 use noex_core::sorted::{SortedMap, SortedSet};
-use noex_core::{ExitReason, LocalNode, Pid};
+use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report};
 use noex_gen_server::ending::Seat;
 use noex_gen_server::mail::Mail;
+use noex_gen_server::moving::stop_request;
 use noex_registry::NameKeeper;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
@@ -20,83 +22,95 @@ const ORPHAN_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone, Default)]
 pub struct Subtree(Arc<Mutex<State>>);
 
-#[derive(Debug, Default)]
-struct State {
-    names: SortedMap<Arc<str>, KeptName>,
-    /// The names for which no running supervisor has a child.
-    unused: SortedSet<Arc<str>>,
-    /// The first global name of a worker whose supervisor does not keep names.
-    plain_name: Option<Arc<str>>,
-    is_leaving: bool,
-    /// When stopping workers leave the rest of their messages to the next node.
-    backlog_deadline: Option<Instant>,
+/// How the next process of a worker finds what the previous one has left.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[expect(
+    clippy::exhaustive_enums,
+    reason = "noex-placement handles each variant"
+)]
+pub enum WorkerKey {
+    /// A global name.
+    Name(Arc<str>),
+    /// For a movable worker without one: the IDs that lead to it, and its protocol.
+    Path(Arc<str>),
 }
 
 #[derive(Debug, Default)]
-struct KeptName {
-    /// The messages that the worker has left. Only its first name has any.
+struct State {
+    places: SortedMap<WorkerKey, Place>,
+    /// The keys for which no running supervisor has a child.
+    unused: SortedSet<WorkerKey>,
+    is_starting: bool,
+    is_leaving: bool,
+    /// Whether the tree leaves for another host, as opposed to a caretaker.
+    has_next_host: bool,
+    /// When stopping workers leave the rest of their messages to the next node.
+    backlog_deadline: Option<Instant>,
+    /// The workers that were asked to stop and can leave messages behind. Those that leave their
+    /// state too have their exit reason.
+    stopping: SortedMap<Pid, Option<ExitReason>>,
+}
+
+#[derive(Debug, Default)]
+struct Place {
+    /// What the worker has left. Only the seat of its first key has anything.
     seat: Seat,
     /// The last process of the worker, followed by its ancestors up to the distributed child. Empty
-    /// if the name has come from another node.
+    /// if the key has come from another node.
     line: Vec<Pid>,
 }
 
 impl Subtree {
-    /// Adds a name that has come from another node, and returns the seat for its messages.
+    /// Adds a key that has come from another node, and returns its seat.
     #[must_use]
-    pub fn add_arrived(&self, name: Arc<str>) -> Seat {
+    pub fn add_arrived(&self, key: WorkerKey) -> Seat {
         let mut state = self.0.lock();
-        state.unused.insert(Arc::clone(&name));
-        state.names.entry(name).or_default().seat.clone()
+        state.unused.insert(key.clone());
+        state.places.entry(key).or_default().seat.clone()
     }
 
     /// Claims all names before the distributed child starts.
     pub fn prepare_start(&self, keeper: &NameKeeper) {
         let mut state = self.0.lock();
+        state.is_starting = true;
         state.is_leaving = false;
-        state.plain_name = None;
+        state.has_next_host = false;
         state.backlog_deadline = None;
-        let names = state.names.keys().cloned().collect();
+        let names = names_of(state.places.keys());
         drop(state);
         keeper.claim(names);
     }
 
-    /// Retires the names that no worker has taken, once the distributed child has started as `root`.
+    /// Retires the keys that no worker has taken, once the distributed child has started as `root`.
     pub fn started(&self, node: &LocalNode, keeper: &NameKeeper, root: Pid) {
+        self.0.lock().is_starting = false;
         self.retire_unused(node, keeper, &|line| !line.contains(&root));
     }
 
-    /// Returns `false`.
-    #[must_use]
-    pub const fn is_setting_out(&self) -> bool {
-        false
-    }
-
-    /// Retires all names, because the distributed child is not restarted.
+    /// Retires all keys, because the distributed child is not restarted.
     pub fn finish(&self, node: &LocalNode, keeper: &NameKeeper) {
         self.retire_unused(node, keeper, &|_| true);
     }
 
+    /// Records that the tree is about to be offered to another host.
+    pub fn expect_next_host(&self) {
+        self.0.lock().has_next_host = true;
+    }
+
     /// Records that the tree stops to leave this node. If another node can take the workers'
-    /// messages, `backlog` is how long they still handle them here.
+    /// messages and states, `backlog` is how long they still handle messages here.
     pub fn leave(&self, backlog: Option<Duration>) {
         let mut state = self.0.lock();
         state.is_leaving = true;
         state.backlog_deadline = backlog.map(|time| Instant::now() + time);
     }
 
-    /// Returns a global name below the distributed child that does not move with it, if there is one.
+    /// Returns each key with its seat.
     #[must_use]
-    pub fn plain_name(&self) -> Option<Arc<str>> {
-        self.0.lock().plain_name.clone()
-    }
-
-    /// Returns each name with the seat that has its messages.
-    #[must_use]
-    pub fn seats(&self) -> Vec<(Arc<str>, Seat)> {
+    pub fn seats(&self) -> Vec<(WorkerKey, Seat)> {
         let mut seats = Vec::new();
-        for (name, kept) in &self.0.lock().names {
-            seats.push((Arc::clone(name), kept.seat.clone()));
+        for (key, place) in &self.0.lock().places {
+            seats.push((key.clone(), place.seat.clone()));
         }
         seats
     }
@@ -105,8 +119,8 @@ impl Subtree {
     #[must_use]
     pub fn processes(&self, node: &LocalNode) -> BTreeSet<Pid> {
         let mut processes = BTreeSet::new();
-        for kept in self.0.lock().names.values() {
-            processes.extend(&kept.line);
+        for place in self.0.lock().places.values() {
+            processes.extend(&place.line);
         }
         processes.retain(|pid| node.is_alive(*pid));
         processes
@@ -127,89 +141,138 @@ impl Subtree {
         }
     }
 
-    /// Gives a name to the first process of `line`, and returns the messages that wait for it.
-    /// Returns `None` if another running worker has the name.
+    /// Gives a key to the first process of `line`, and returns the seat that it had before. Returns
+    /// `None` if another running worker has the key.
     pub(super) fn take(
         &self,
         node: &LocalNode,
-        name: &Arc<str>,
+        key: &WorkerKey,
         line: Vec<Pid>,
         seat: Seat,
-    ) -> Option<Vec<Mail>> {
+    ) -> Option<Seat> {
         let mut state = self.0.lock();
-        if !state.unused.remove(name) && state.worker(name).is_some_and(|pid| node.is_alive(pid)) {
+        if !state.unused.remove(key) && state.worker(key).is_some_and(|pid| node.is_alive(pid)) {
             return None;
         }
-        let previous = state
-            .names
-            .insert(Arc::clone(name), KeptName { seat, line });
+        let previous = state.places.insert(key.clone(), Place { seat, line });
         drop(state);
-        Some(mail_of(previous))
+        Some(previous.unwrap_or_default().seat)
     }
 
-    pub(super) fn note_plain_name(&self, name: &Arc<str>) {
+    /// Marks those of `keys` as unused that the process `worker` has had last.
+    pub(super) fn set_unused(&self, keys: &[WorkerKey], worker: Pid) {
         let mut state = self.0.lock();
-        state.plain_name.get_or_insert_with(|| Arc::clone(name));
-    }
-
-    /// Removes a name if it is unused, and returns its messages.
-    pub(super) fn remove_unused(&self, name: &str) -> Option<Vec<Mail>> {
-        let is_unused = self.0.lock().unused.contains(name);
-        if is_unused {
-            Some(self.remove(name))
-        } else {
-            None
-        }
-    }
-
-    /// Marks those of `names` as unused that the process `worker` has had last.
-    pub(super) fn set_unused(&self, names: &[Arc<str>], worker: Pid) {
-        let mut state = self.0.lock();
-        for name in names {
-            if state.worker(name) == Some(worker) {
-                state.unused.insert(Arc::clone(name));
+        state.stopping.remove(&worker);
+        for key in keys {
+            if state.worker(key) == Some(worker) {
+                state.unused.insert(key.clone());
             }
         }
     }
 
-    /// Retires the unused names whose line `is_over`.
+    /// Retires the unused keys whose line `is_over`.
     pub(super) fn retire_unused(
         &self,
         node: &LocalNode,
         keeper: &NameKeeper,
         is_over: &dyn Fn(&[Pid]) -> bool,
     ) {
-        let state = self.0.lock();
-        let mut names = Vec::new();
-        for name in &state.unused {
-            if is_over(&state.names[name].line) {
-                names.push(Arc::clone(name));
+        let mut state = self.0.lock();
+        let mut keys = Vec::new();
+        for key in &state.unused {
+            if is_over(&state.places[key].line) {
+                keys.push(key.clone());
             }
         }
         // Under the lock, so that no worker takes one of the names in between.
-        keeper.retire(node, names.clone());
+        keeper.retire(node, names_of(keys.iter()));
+        let mut retired = Vec::new();
+        for key in keys {
+            state.unused.remove(&key);
+            let place = state.places.remove(&key).unwrap_or_default();
+            retired.push((key, place.seat));
+        }
         drop(state);
 
-        for name in names {
-            if let Some(mail) = self.remove_unused(&name) {
-                keeper.forward(node, &name, mail);
-            }
+        for (key, seat) in retired {
+            clear_seat(node, keeper, &key, &seat);
         }
     }
 
-    /// Returns the processes that still have one of `names`, although a supervisor above them is
-    /// gone.
-    pub(super) fn orphans(&self, node: &LocalNode, names: &[Arc<str>]) -> BTreeSet<Pid> {
+    /// Returns the processes that still have one of `keys`, although a supervisor above them is gone.
+    pub(super) fn orphans(&self, node: &LocalNode, keys: &[WorkerKey]) -> BTreeSet<Pid> {
         let state = self.0.lock();
         let mut orphans = BTreeSet::new();
-        for name in names {
-            if let Some(kept) = state.names.get(name)
-                && let Some(gone) = kept.line.iter().rposition(|pid| !node.is_alive(*pid))
+        for key in keys {
+            if let Some(place) = state.places.get(key)
+                && let Some(gone) = place.line.iter().rposition(|pid| !node.is_alive(*pid))
             {
-                orphans.extend(&kept.line[..gone]);
+                orphans.extend(&place.line[..gone]);
             }
         }
         orphans
+    }
+
+    /// Returns the names without a process that can't get one before `supervisor` continues, each
+    /// with its seat.
+    pub(super) fn names_behind(&self, node: &LocalNode, supervisor: Pid) -> Vec<(Arc<str>, Seat)> {
+        let state = self.0.lock();
+        let mut names = Vec::new();
+        for (key, place) in &state.places {
+            let WorkerKey::Name(name) = key else { continue };
+            let is_behind = match place.line.iter().position(|pid| node.is_alive(*pid)) {
+                Some(0) => false,
+                Some(nearest) => state.is_leaving || place.line[nearest] == supervisor,
+                None => true,
+            };
+            if is_behind {
+                names.push((Arc::clone(name), place.seat.clone()));
+            }
+        }
+        names
+    }
+
+    /// Returns the exit reason of a movable worker that is stopped now, if its next process should
+    /// get the state. One that `has_arrived` with a state keeps that if the tree fails to start.
+    pub(super) fn reason_to_keep_state(&self, has_arrived: bool) -> Option<ExitReason> {
+        let state = self.0.lock();
+        if state.backlog_deadline.is_some() && state.has_next_host {
+            Some(ExitReason::Moved)
+        } else if state.backlog_deadline.is_some() || (state.is_starting && has_arrived) {
+            Some(ExitReason::Shutdown)
+        } else {
+            None
+        }
+    }
+
+    /// Records that `worker` is asked to stop, and can be [urged](Self::urge).
+    pub(super) fn note_stopping(&self, worker: Pid, with_state: Option<ExitReason>) {
+        self.0.lock().stopping.insert(worker, with_state);
+    }
+
+    /// Makes a stopping worker leave its remaining messages to its next process.
+    pub(super) fn urge(&self, node: &LocalNode, worker: Pid) {
+        let Some(with_state) = self.0.lock().stopping.get(&worker).cloned() else {
+            return;
+        };
+        let request = match with_state {
+            Some(reason) => stop_request(reason),
+            None => Info::Stop(ExitReason::Shutdown),
+        };
+        node.post_urgent(worker, request);
+    }
+
+    /// Urges all stopping workers, if another node can take their messages.
+    pub(super) fn urge_all(&self, node: &LocalNode) {
+        let state = self.0.lock();
+        if state.backlog_deadline.is_none() {
+            return;
+        }
+        let workers = Vec::from_iter(state.stopping.keys().copied());
+        drop(state);
+        for worker in workers {
+            self.urge(node, worker);
+        }
     }
 
     pub(super) fn is_leaving(&self) -> bool {
@@ -219,25 +282,68 @@ impl Subtree {
     pub(super) fn backlog_deadline(&self) -> Option<Instant> {
         self.0.lock().backlog_deadline
     }
+}
 
-    fn remove(&self, name: &str) -> Vec<Mail> {
-        let mut state = self.0.lock();
-        state.unused.remove(name);
-        let removed = state.names.remove(name);
-        drop(state);
-        mail_of(removed)
+impl WorkerKey {
+    /// Returns the name or the path.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        match self {
+            Self::Name(text) | Self::Path(text) => text,
+        }
     }
 }
 
 impl State {
-    fn worker(&self, name: &str) -> Option<Pid> {
-        self.names.get(name)?.line.first().copied()
+    fn worker(&self, key: &WorkerKey) -> Option<Pid> {
+        self.places.get(key)?.line.first().copied()
     }
 }
 
-fn mail_of(name: Option<KeptName>) -> Vec<Mail> {
-    match name {
-        Some(name) => mem::take(&mut name.seat.lock().mail).into(),
-        None => Vec::new(),
+/// Returns the global names among `keys`.
+pub(super) fn names_of<'a>(keys: impl Iterator<Item = &'a WorkerKey>) -> Vec<Arc<str>> {
+    let mut names = Vec::new();
+    for key in keys {
+        if let WorkerKey::Name(name) = key {
+            names.push(Arc::clone(name));
+        }
+    }
+    names
+}
+
+/// Drops the state in the seat of a worker that is not started, and passes on or fails its messages.
+pub(super) fn clear_seat(node: &LocalNode, keeper: &NameKeeper, key: &WorkerKey, seat: &Seat) {
+    let mail = Vec::from(mem::take(&mut seat.lock().mail));
+    let state = seat.lock().state.take();
+    let item = keeper.item();
+    let worker = key.as_str();
+    if state.is_some() {
+        report!(
+            warn,
+            node,
+            EventKind::StateLost,
+            item,
+            worker,
+            "state dropped: its tree has started without this movable worker"
+        );
+    }
+
+    if let WorkerKey::Name(name) = key {
+        return keeper.forward(node, name, mail);
+    }
+    let dropped = mail.iter().filter(|mail| Mail::is_cast(mail)).count();
+    if dropped > 0 {
+        report!(
+            warn,
+            node,
+            EventKind::CastsUnhandled,
+            item,
+            worker,
+            dropped,
+            "child is not restarted, and has casts in its mailbox: dropping them"
+        );
+    }
+    for mail in mail {
+        mail.fail(node, &CallError::NoProcess);
     }
 }

@@ -100,15 +100,6 @@ impl Deployment {
             .collect();
         assert_eq!(handled(), expected);
     }
-
-    async fn check_lost_state(&self, host: usize) {
-        let log = self.hosts[host].log();
-        let is_logged = async || {
-            !log.lines_with(&["state_lost", "trees/shop", "back"])
-                .is_empty()
-        };
-        eventually_within(TIMEOUT, "the lost state is logged", is_logged).await;
-    }
 }
 
 fn node(program: &Path, name: &str, task: &str) -> NodeCommand {
@@ -130,17 +121,10 @@ async fn contract_c96_nested_workers_of_real_nodes_lose_no_message_in_a_deployme
     let program = example("test_store_node");
     let mut deployment = Deployment::start(&program, &program, None);
     deployment.deploy(6_000).await;
-    deployment.check_lost_state(0).await;
-
-    // The state is also logged without the option.
-    for _ in 0..2 {
-        deployment.add_host(&program, "nested-host-plain", 0);
-        deployment.stop_old_host().await;
-        // The new host has no state to lose until it runs the tree.
-        deployment.command("find");
-        deployment.command("ping");
-    }
-    deployment.check_lost_state(2).await;
+    assert_eq!(
+        deployment.hosts[0].log().lines_with(&["state_lost"]),
+        [""; 0]
+    );
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! `keep_global_names` beside nodes of the latest release.
+//! Nested workers beside nodes of the latest release.
 
 use super::program::{Program, Release};
 use crate::placement::nested::Deployment;

@@ -2,39 +2,25 @@
 //! with a line that begins with `answer`.
 
 use std::error::Error;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use noex::prelude::*;
-use noex::supervisor::RestartDelay;
 use rustix::process::{Resource, Rlimit, setrlimit};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 
-/// What each `init` on this node does.
-static FAULT: Mutex<String> = Mutex::new(String::new());
-
 struct Game;
 
 #[noex::server(protocol = "release-game")]
 impl Game {
-    async fn init(id: String, cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+    fn init(id: String, cx: &mut Context<Self>) -> Self {
         println!("started {id}");
-        let fault = FAULT.lock().unwrap().clone();
-        match fault.as_str() {
-            "" => {}
-            "hang" => std::future::pending().await,
-            millis => {
-                sleep(Duration::from_millis(millis.parse().unwrap())).await;
-                return Err(ExitReason::error("this node is broken"));
-            }
-        }
         if id == "bomb" {
             cx.cast_after(Duration::from_secs(12), GameCast::Abort);
         }
-        Ok(Self)
+        Self
     }
 
     #[call]
@@ -68,21 +54,9 @@ impl Game {
 fn describe(id: &str, (): ()) -> ChildSpec {
     let name = id.to_owned();
     let start = move || Game::start(name.clone()).name(Global(name.clone()));
-    let second = Duration::from_secs(1);
-    let (worker, tree) = match id.trim_end_matches(char::is_numeric) {
-        "tree" => (ChildSpec::new(id, start), Supervisor::builder()),
-        "timed" => {
-            let worker = ChildSpec::new(id, move || start().timeout(2 * second));
-            (worker, Supervisor::builder().keep_global_names())
-        }
-        "patient" => {
-            let delay = RestartDelay {
-                first: 2 * second,
-                max: 2 * second,
-            };
-            let tree = Supervisor::builder().restart_delay(delay);
-            (ChildSpec::new(id, start), tree)
-        }
+    let worker = match id.trim_end_matches(char::is_numeric) {
+        "tree" => ChildSpec::new(id, start),
+        "timed" => ChildSpec::new(id, move || start().timeout(Duration::from_secs(2))),
         "task" => {
             let id = id.to_owned();
             return ChildSpec::task(id.clone(), move || {
@@ -95,7 +69,9 @@ fn describe(id: &str, (): ()) -> ChildSpec {
         }
         _ => return ChildSpec::new(id, start),
     };
-    ChildSpec::supervisor(id, move || tree.clone().child(worker.clone()).start())
+    ChildSpec::supervisor(id, move || {
+        Supervisor::builder().child(worker.clone()).start()
+    })
 }
 
 pub(crate) async fn run(task: &str) -> Outcome {
@@ -141,7 +117,6 @@ async fn obey(command: &str) -> Outcome<String> {
         }
         "place" => return Ok(game.place().await?),
         "crash" => game.crash()?,
-        "break" => id.clone_into(&mut FAULT.lock().unwrap()),
         "list" => {
             let mut rows = Vec::new();
             for child in games.which_children().await? {

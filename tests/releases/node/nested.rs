@@ -15,7 +15,7 @@ const BACK: Global<&str> = Global("back");
 const SLOW: Duration = Duration::from_millis(300);
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Stands in for the option in the releases that lack it. An inherent method takes precedence.
+/// Stands in for the option in the releases that keep names without it. An inherent method takes precedence.
 trait WithoutOption: Sized {
     fn keep_global_names(self) -> Self {
         self
@@ -60,23 +60,20 @@ impl Stage {
 }
 
 /// Hosts the tree. `SIBLING_MILLIS` is the time for which a worker before `front` starts.
-pub(super) async fn host(keeps_names: bool) -> Result<(), Box<dyn Error>> {
+pub(super) async fn host() -> Result<(), Box<dyn Error>> {
     let sibling_time = Duration::from_millis(std::env::var("SIBLING_MILLIS")?.parse()?);
     let stage =
         |name: Global<&'static str>| ChildSpec::new(name.0, move || Stage::start(SLOW).name(name));
     let inner = move || Supervisor::builder().child(stage(FRONT)).start();
     let shop = move || {
-        let builder = Supervisor::builder()
+        Supervisor::builder()
+            .keep_global_names()
             .child(stage(BACK))
             .child(ChildSpec::new("sibling", move || {
                 Stage::start(sibling_time)
             }))
-            .child(ChildSpec::supervisor("inner", inner));
-        if keeps_names {
-            builder.keep_global_names().start()
-        } else {
-            WithoutOption::keep_global_names(builder).start()
-        }
+            .child(ChildSpec::supervisor("inner", inner))
+            .start()
     };
     let trees = DistributedSupervisor::builder("trees").child(ChildSpec::supervisor("shop", shop));
     trees.start().await?;

@@ -23,6 +23,7 @@ mod failing_trees;
 mod singleton;
 mod outdated_state;
 mod nested;
+mod moving_trees;
 mod asking;
 mod remote_start;
 mod remote_children;

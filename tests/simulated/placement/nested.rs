@@ -73,16 +73,6 @@ impl Stage {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Basket;
-
-#[noex::server(movable, protocol = "basket")]
-impl Basket {
-    const fn init() -> Self {
-        Self
-    }
-}
-
-#[derive(Serialize, Deserialize)]
 struct Till(u32);
 
 #[noex::server(durable, protocol = "till")]
@@ -139,7 +129,7 @@ impl Shop {
     fn tree(&self, sibling_time: Duration) -> SupervisorBuilder {
         let sibling = move || Stage::start((Journal::default(), sibling_time));
         let inner = Supervisor::builder().child(self.stage(FRONT));
-        keeping()
+        Supervisor::builder()
             .child(self.stage(BACK))
             .child(ChildSpec::new("sibling", sibling))
             .child(supervisor("inner", &inner))
@@ -226,10 +216,6 @@ impl Shop {
     }
 }
 
-fn keeping() -> SupervisorBuilder {
-    Supervisor::builder().keep_global_names()
-}
-
 fn supervisor(id: &'static str, builder: &SupervisorBuilder) -> ChildSpec {
     let builder = builder.clone();
     ChildSpec::supervisor(id, move || builder.clone().start().name(id))
@@ -254,7 +240,7 @@ async fn contract_c96_a_nested_backlog_moves_and_waits_for_a_slow_sibling() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_option_also_works_on_an_inner_supervisor_alone() {
+async fn the_workers_of_a_deeper_supervisor_lose_no_message() {
     let shop = Shop::new(0, false).await;
     let tree = Supervisor::builder().child(supervisor("middle", &shop.tree(SLOW)));
     shop.deploy(&tree, Duration::ZERO, Duration::from_secs(5))
@@ -302,7 +288,9 @@ async fn a_worker_that_waits_for_its_restart_moves_with_its_messages() {
         first: PATIENCE,
         max: PATIENCE,
     };
-    let tree = keeping().restart_delay(delay).child(shop.stage(FRONT));
+    let tree = Supervisor::builder()
+        .restart_delay(delay)
+        .child(shop.stage(FRONT));
     shop.first_host(&tree).await;
     shop.host("c", &tree).await;
     shop.on_client(async {
@@ -321,7 +309,7 @@ async fn a_worker_that_waits_for_its_restart_moves_with_its_messages() {
 async fn the_mailbox_of_a_hanging_worker_moves() {
     for shutdown in [Shutdown::default(), Shutdown::Unlimited] {
         let shop = Shop::new(0, false).await;
-        let tree = keeping().child(shop.stage(FRONT).shutdown(shutdown));
+        let tree = Supervisor::builder().child(shop.stage(FRONT).shutdown(shutdown));
         shop.first_host(&tree).await;
         shop.host("c", &tree).await;
         shop.on_client(async { Stage::at(FRONT).hang().unwrap() })
@@ -401,7 +389,7 @@ async fn a_backlog_reaches_a_host_that_joins_while_the_last_one_stops() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_version_without_the_option_gets_the_backlog_and_frees_removed_names() {
+async fn a_version_with_another_tree_gets_the_backlog_and_frees_removed_names() {
     let shop = Shop::new(0, false).await;
     shop.first_host(&shop.tree(SLOW)).await;
     shop.host("c", &Supervisor::builder().child(shop.stage(FRONT)))
@@ -474,7 +462,7 @@ async fn one_tree_has_all_names_after_a_partition_or_a_crash() {
 async fn a_durable_worker_keeps_its_state_and_its_backlog() {
     const TILL: Global<&str> = Global("till");
     let shop = Shop::new(0, true).await;
-    let tree = keeping().child(ChildSpec::new("till", || Till::start(()).name(TILL)));
+    let tree = Supervisor::builder().child(ChildSpec::new("till", || Till::start(()).name(TILL)));
     shop.first_host(&tree).await;
     shop.host("c", &tree).await;
     let old = shop.net.node("b");
@@ -491,22 +479,4 @@ async fn a_durable_worker_keeps_its_state_and_its_backlog() {
     });
     assert_eq!(total, Ok(300));
     assert_eq!(old.local().event_count(EventKind::StateLost), 0);
-}
-
-#[tokio::test(start_paused = true)]
-async fn contract_c96_the_lost_state_of_a_nested_movable_worker_is_logged() {
-    for outer in [Supervisor::builder(), keeping()] {
-        let shop = Shop::new(0, false).await;
-        let inner = Supervisor::builder().child(ChildSpec::new("basket", || Basket::start(())));
-        let tree = outer.child(supervisor("inner", &inner));
-        shop.first_host(&tree).await;
-        shop.host("c", &tree).await;
-        for name in ["b", "c"] {
-            let node = shop.net.node(name);
-            assert_eq!(node.local().event_count(EventKind::StateLost), 0);
-            shop.net.stop(name).await;
-            assert_eq!(node.local().event_count(EventKind::StateLost), 1);
-            sleep(SLOW).await;
-        }
-    }
 }

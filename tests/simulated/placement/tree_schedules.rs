@@ -162,9 +162,9 @@ fn local(name: String) -> ChildSpec {
     })
 }
 
-fn tree(number: usize, keeps_names: bool) -> Start<Supervisor> {
+fn tree(number: usize) -> Start<Supervisor> {
     let name = format!("remote {number}");
-    let mut builder = Supervisor::builder()
+    Supervisor::builder()
         .strategy(STRATEGIES[number])
         .child(local(format!("local {number}")))
         .child(ChildSpec::remote_named::<Worker>(
@@ -173,11 +173,8 @@ fn tree(number: usize, keeps_names: bool) -> Start<Supervisor> {
             name.clone(),
             any_node,
         ))
-        .child(ChildSpec::remote::<Branch>("branch", number, any_node));
-    if keeps_names {
-        builder = builder.keep_global_names();
-    }
-    builder.start()
+        .child(ChildSpec::remote::<Branch>("branch", number, any_node))
+        .start()
 }
 
 fn worker_names() -> Vec<String> {
@@ -192,7 +189,6 @@ fn worker_names() -> Vec<String> {
 struct Schedule {
     net: TestCluster,
     has_store: bool,
-    keeps_names: bool,
 }
 
 impl Schedule {
@@ -200,7 +196,6 @@ impl Schedule {
         let schedule = Self {
             net: cluster_with_seed(NODES.len(), seed).await,
             has_store: seed % 4 == 3,
-            keeps_names: seed % 3 != 2,
         };
         schedule
             .net
@@ -228,10 +223,7 @@ impl Schedule {
         if self.has_store {
             self.net.open_store(node).await.unwrap();
         }
-        let keeps_names = self.keeps_names;
-        let spec = |number: usize| {
-            ChildSpec::supervisor(number.to_string(), move || tree(number, keeps_names))
-        };
+        let spec = |number: usize| ChildSpec::supervisor(number.to_string(), move || tree(number));
         let app = DistributedSupervisor::builder("app")
             .child(local("solo".into()))
             .children((0..STRATEGIES.len()).map(spec))
@@ -348,10 +340,7 @@ async fn a_tree_that_returns_while_its_evicted_copy_stops_is_started() {
     let net = cluster_with_seed(NODES.len(), 0).await;
     let tree = || {
         let worker = ChildSpec::new("worker", || Lingering::start(()).name(Global("worker")));
-        Supervisor::builder()
-            .keep_global_names()
-            .child(worker)
-            .start()
+        Supervisor::builder().child(worker).start()
     };
     for node in ["a", "c"] {
         let app = DistributedSupervisor::builder("app").child(ChildSpec::supervisor("tree", tree));

@@ -20,8 +20,6 @@ pub(crate) enum KeptChange {
     Claim,
     /// The item keeps the names if this process registers them.
     Expect(Pid),
-    /// Release the names. Messages wait for another holder.
-    Release,
     /// Make messages to the names fail, and let any process take them.
     Retire,
     /// Remove the claims of the names if they are still retired.
@@ -87,14 +85,6 @@ impl Machine {
             KeptChange::Expect(pid) => {
                 self.watch(pid);
                 self.kept_names.workers.insert(pid, Worker { item, names });
-            }
-            KeptChange::Release => {
-                for name in names {
-                    if self.kept_names.is_kept_by(&item, &name) {
-                        self.kept_names.remove(&name);
-                        self.release_local(&Key::Name(name));
-                    }
-                }
             }
             KeptChange::Retire => {
                 for name in names {

@@ -274,5 +274,4 @@ async fn contract_c98_the_warning_about_dropped_casts_names_the_error_that_ended
     };
     assert_eq!(field(line, "dropped"), Some(99));
     assert_has(line, &["no such process"]);
-    assert!(!line.contains("keep_global_names"), "{line}");
 }

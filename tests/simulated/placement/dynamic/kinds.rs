@@ -75,10 +75,7 @@ pub(super) fn subtree(id: &str, url: String) -> ChildSpec {
         Feed::start(args.clone()).name(Global("worker"))
     });
     ChildSpec::supervisor(id, move || {
-        Supervisor::builder()
-            .keep_global_names()
-            .child(worker.clone())
-            .start()
+        Supervisor::builder().child(worker.clone()).start()
     })
 }
 

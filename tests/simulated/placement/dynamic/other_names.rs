@@ -14,12 +14,12 @@ pub(super) fn named(id: &str, url: String) -> ChildSpec {
     let name = Global(id.to_owned());
     let args = (id.to_owned(), url);
     let worker = ChildSpec::new(id, move || Feed::start(args.clone()).name(name.clone()));
-    let tree = match id.split(' ').next() {
-        Some("tree") => Supervisor::builder(),
-        Some("kept") => Supervisor::builder().keep_global_names(),
-        _ => return worker,
-    };
-    ChildSpec::supervisor(id, move || tree.clone().child(worker.clone()).start())
+    if !id.starts_with("tree") {
+        return worker;
+    }
+    ChildSpec::supervisor(id, move || {
+        Supervisor::builder().child(worker.clone()).start()
+    })
 }
 
 #[test]
@@ -30,7 +30,7 @@ fn contract_c97_a_child_answers_under_all_its_names_as_soon_as_it_has_started() 
         fleet.net.set_delay(millis(0)..=millis(80));
         for round in 0..5 {
             for node in ["a", "b", "c", CALLER] {
-                for kind in ["alias", "tree", "kept"] {
+                for kind in ["alias", "tree"] {
                     let id = format!("{kind} {node}{round}");
                     // The starting node gets the names before the reply anyway, so ask all nodes.
                     let answers_everywhere = async || {

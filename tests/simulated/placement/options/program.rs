@@ -36,8 +36,6 @@ pub(super) enum Kind {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Setting {
     RestartDelay,
-    KeepMailboxes,
-    KeepGlobalNames,
     AutoShutdown,
     AvoidFailedNodes,
     MinHosts,
@@ -83,15 +81,11 @@ impl Program {
         let mut options = match self.kind {
             Kind::Tree => vec![
                 Setting::RestartDelay,
-                Setting::KeepMailboxes,
-                Setting::KeepGlobalNames,
                 Setting::Rebalance,
                 Setting::MoveAfter,
             ],
             Kind::Remote => vec![
                 Setting::RestartDelay,
-                Setting::KeepMailboxes,
-                Setting::KeepGlobalNames,
                 Setting::AutoShutdown,
                 Setting::AvoidFailedNodes,
             ],
@@ -221,12 +215,6 @@ impl Program {
             .children(children);
         if self.has(Setting::RestartDelay) {
             builder = builder.restart_delay(RESTART_DELAY);
-        }
-        if self.has(Setting::KeepMailboxes) {
-            builder = builder.keep_mailboxes();
-        }
-        if self.has(Setting::KeepGlobalNames) {
-            builder = builder.keep_global_names();
         }
         if self.has(Setting::AutoShutdown) {
             builder = builder.auto_shutdown(AutoShutdown::AnySignificant);

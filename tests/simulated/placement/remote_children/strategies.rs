@@ -28,14 +28,12 @@ async fn contract_c96_strategies_and_order_hold_across_nodes() {
             local("y"),
             remote(script("z"), "b"),
         ]);
-        for builder in [builder.clone(), builder.keep_mailboxes()] {
-            let supervisor = start(&net, builder).await;
-            assert_eq!(journal(), "+w@b +x@c +y@a +z@b");
-            end(&net, "x", ExitReason::error("crash")).await;
-            assert_eq!(journal(), restart);
-            net.run_on("a", supervisor.stop()).await.unwrap();
-            assert_eq!(journal(), "-z@b -y@a -x@c -w@b");
-        }
+        let supervisor = start(&net, builder).await;
+        assert_eq!(journal(), "+w@b +x@c +y@a +z@b");
+        end(&net, "x", ExitReason::error("crash")).await;
+        assert_eq!(journal(), restart);
+        net.run_on("a", supervisor.stop()).await.unwrap();
+        assert_eq!(journal(), "-z@b -y@a -x@c -w@b");
     }
 }
 
@@ -112,7 +110,6 @@ async fn a_remote_subtree_keeps_its_order_when_its_supervisor_moves() {
     let tree = ChildSpec::supervisor("tree", || {
         let subtree = ChildSpec::remote::<Subtree>("subtree", script("inner"), prefer("ac"));
         Supervisor::builder()
-            .keep_global_names()
             .children([subtree, local("z")])
             .start()
     });

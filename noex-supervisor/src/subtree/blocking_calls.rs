@@ -1,0 +1,100 @@
+//! Fails the calls to kept names that would deadlock, because the worker only starts after its
+//! supervisor has stopped waiting for the caller.
+//!
+//! Such a cycle can close long after the call was sent, when a third process calls the caller. So a
+//! task checks repeatedly, for as long as the supervisor waits for a child.
+
+use std::mem;
+use std::sync::Arc;
+use std::time::Duration;
+
+use noex_core::call::Blockers;
+use noex_core::{CallError, LocalNode};
+use noex_gen_server::ending::Seat;
+use noex_gen_server::mail::Mail;
+use noex_registry::Refusal;
+use tokio::time::sleep;
+
+use super::Branch;
+use crate::tasks::Tasks;
+
+/// The time between two checks. It doubles while they find nothing.
+const INTERVAL_MIN: Duration = Duration::from_millis(1);
+const INTERVAL_MAX: Duration = Duration::from_millis(64);
+
+impl Branch {
+    /// Fails the calls that block this supervisor, until the result is dropped.
+    pub(crate) fn fail_blocking_calls(self: &Arc<Self>, node: &LocalNode) -> Tasks {
+        let branch = Arc::downgrade(self);
+        let node = node.clone();
+        let mut checks = Tasks::default();
+        // A panic ends the supervisor too.
+        checks.spawn(async move {
+            let mut interval = INTERVAL_MIN;
+            // A caller may only see its error after further checks.
+            let mut _latest = None;
+            loop {
+                sleep(interval).await;
+                let Some(branch) = branch.upgrade() else {
+                    return;
+                };
+                if let Some(refusal) = branch.check_calls(&node) {
+                    _latest = Some(refusal);
+                    interval = INTERVAL_MIN;
+                } else {
+                    interval = INTERVAL_MAX.min(2 * interval);
+                }
+            }
+        });
+        checks
+    }
+
+    /// Returns `None` if no call had to fail.
+    fn check_calls(&self, node: &LocalNode) -> Option<Refusal> {
+        let supervisor = self.line[0];
+        let names = self.subtree.names_behind(node, supervisor);
+
+        // Finding the blockers is expensive, and most of the time no call waits.
+        let mut has_calls = false;
+        self.withdraw(&names, &mut |mail| {
+            has_calls |= mail.is_call();
+            false
+        });
+        if !has_calls {
+            return None;
+        }
+
+        let blockers = Blockers::of(node, supervisor);
+        let calls = self.withdraw(&names, &mut |mail| mail.is_call_of(node, &blockers));
+        if calls.is_empty() {
+            return None;
+        }
+
+        // The handlers of the caller's other messages would probably fail in the same way.
+        self.subtree.urge_all(node);
+        let names = names.into_iter().map(|(name, _)| name).collect();
+        let refusal = Refusal::new(node, names, Some(blockers));
+        for call in calls {
+            call.fail(node, &CallError::NoProcess);
+        }
+        Some(refusal)
+    }
+
+    /// Takes out those of the messages that wait for `names` which are `wanted`.
+    fn withdraw(
+        &self,
+        names: &[(Arc<str>, Seat)],
+        wanted: &mut dyn FnMut(&Mail) -> bool,
+    ) -> Vec<Mail> {
+        let mut withdrawn = Vec::new();
+        for (name, seat) in names {
+            let mut remains = seat.lock();
+            let mut waiting = Vec::from(mem::take(&mut remains.mail));
+            withdrawn.extend(waiting.extract_if(.., |mail| wanted(mail)));
+            remains.mail = waiting.into();
+            drop(remains);
+            withdrawn.extend(self.keeper.withdraw(name, wanted));
+        }
+        withdrawn
+    }
+}
