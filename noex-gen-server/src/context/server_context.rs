@@ -45,8 +45,8 @@ use crate::{Flow, GenServer, Request, ServerRef};
 /// | notify another server | [a cast](ServerRef::cast) | [`deliver`], to a durable server |
 ///
 /// The in-memory methods work in every server, and write nothing to the store. Their timers and
-/// tasks are cancelled when the process exits, including when the server moves to another node. A
-/// cast can be lost in a crash.
+/// tasks are cancelled when the process exits. A move to another node waits for tasks for up to 2 s,
+/// and takes only some timers along: see `noex::guide::moving_state`. A cast can be lost in a crash.
 ///
 /// The methods under "stored with the state" need a durable server. Their effects are part of the
 /// handler's commit, so they survive crashes, deployments and moves between nodes. Use them for

@@ -23,6 +23,8 @@ mod mistakes;
 mod deadlocks;
 mod stopping;
 mod tasks;
+mod open_work;
+mod moving_timers;
 mod rooms;
 mod active;
 mod listening;
