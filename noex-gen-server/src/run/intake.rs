@@ -259,8 +259,7 @@ impl<'a> Intake<'a> {
         if !self.stops_when_idle {
             return Next::Info(Info::Idle, None);
         }
-        let has_clients = self.clients().is_some_and(AnyClients::is_in_use);
-        if has_clients || (self.is_durable && self.keeper().is_awaited()) {
+        if self.is_in_use() {
             self.work.get_or_create().restart_idle_timer();
             return Next::Nothing;
         }
@@ -271,10 +270,15 @@ impl<'a> Intake<'a> {
         Next::Stop(ExitReason::Normal)
     }
 
+    /// Returns `true` if the server has clients, or a caller waits for its next commit.
+    fn is_in_use(&self) -> bool {
+        let has_clients = self.clients().is_some_and(AnyClients::is_in_use);
+        has_clients || (self.is_durable && self.keeper().is_awaited())
+    }
+
     /// Brings the idle stop of a durable entity forward, if nothing would prevent that stop.
     fn take_early_idle(&self, request: IdleEarly) -> Next {
-        let is_in_use =
-            self.clients().is_some_and(AnyClients::is_in_use) || self.keeper().is_awaited();
+        let is_in_use = self.is_in_use();
         let work = self.work.get_or_create();
         if self.stops_when_idle && !is_in_use && request.applies_to(self.node, self.pid, work) {
             return Next::Stop(ExitReason::Normal);
