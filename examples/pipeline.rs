@@ -28,10 +28,6 @@ const CAPACITY: NonZeroUsize = NonZeroUsize::new(16).unwrap();
 /// A pipeline has no cycle, so its stages can wait without a limit.
 const PATIENCE: Duration = Duration::MAX;
 
-/// Each bad item causes a restart, and the default limit is three of those in this time.
-const RESTARTS_MAX: usize = 1_000;
-const RESTART_PERIOD: Duration = Duration::from_secs(5);
-
 /// Any server that takes items of the type `T`.
 #[noex::protocol(local)]
 trait Sink<T> {
@@ -139,16 +135,12 @@ async fn main() -> anyhow::Result<()> {
     let worker =
         |_index| Factorizer::start((factorize, SinkRef::at("printer"))).mailbox_capacity(CAPACITY);
     let pool = PartitionSupervisor::new("workers");
-    let workers = pool
-        .builder(worker)
-        .intensity(RESTARTS_MAX, RESTART_PERIOD)
-        .shutdown(Shutdown::Unlimited);
+    let workers = pool.builder(worker).shutdown(Shutdown::Unlimited);
     let source = move || read(Arc::clone(&numbers), SinkRef::at(pool.clone()));
 
     // When the source has finished, the supervisor stops the other stages in reverse order. So the
     // last stage comes first here, and each one empties its mailbox while the next still runs.
     let stages = Supervisor::builder()
-        .intensity(RESTARTS_MAX, RESTART_PERIOD)
         .auto_shutdown(AutoShutdown::AnySignificant)
         .child(ChildSpec::new("printer", printer).shutdown(Shutdown::Unlimited))
         .child(ChildSpec::supervisor("pool", move || {

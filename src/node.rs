@@ -649,7 +649,7 @@ impl Node {
     }
 
     /// Lets running jobs finish their current step before you [stop](Self::stop) the node. If you
-    /// only call `stop`, jobs get just a few seconds to do so.
+    /// only call `stop`, a step is interrupted after about 9 s.
     ///
     /// Once you call this method, this node no longer starts jobs, so new jobs start on other
     /// nodes. Each running job continues until it has stored the result of its next step, and then
@@ -670,7 +670,7 @@ impl Node {
                 self.local(),
                 EventKind::UncleanStop,
                 ?limit,
-                "steps of jobs not finished in time: they are interrupted, and run again"
+                "steps of jobs not finished in time: the stop continues, and may interrupt them"
             );
         }
     }

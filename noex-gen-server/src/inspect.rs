@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use noex_core::inspect::{MessageKind, ProcessInfo, ProcessType};
+use noex_core::process::Keep;
 use noex_core::process::Process;
 use noex_core::{CallError, EventKind, LocalNode, Pid};
 
@@ -129,6 +130,16 @@ pub(crate) const fn process_type<S: GenServer>() -> &'static ProcessType {
             .with_terminate(skipped_terminate::<S>())
             .with_kept_state(S::STATE_CODEC.is_some() || is_durable::<S>())
             .with_events(S::OWN_EVENTS.is_some())
+    }
+}
+
+/// Returns the process type of such a server under a supervisor.
+pub(crate) const fn supervised_type<S: GenServer>(keep: Keep) -> &'static ProcessType {
+    match keep {
+        Keep::Always => const { &process_type::<S>().supervised::<Request<S>>(Keep::Always) },
+        Keep::AfterFailure | Keep::Never => {
+            const { &process_type::<S>().supervised::<Request<S>>(Keep::AfterFailure) }
+        }
     }
 }
 

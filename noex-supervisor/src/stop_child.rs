@@ -63,6 +63,7 @@ pub(crate) async fn stop_watched(
     let _wait = node.note_wait_for(child);
     if shutdown != Shutdown::Kill {
         log_unsent(child, request());
+        resume(node, child);
         if watch.ends_in_time().await {
             return true;
         }
@@ -109,6 +110,7 @@ pub(crate) async fn stop_children_with(
         if !request(child) {
             log_unsent(child, ask_to_stop(node, parent, child));
         }
+        resume(node, child);
     }
 
     let mut kill_overdue = |child| {
@@ -123,6 +125,11 @@ pub(crate) async fn stop_children_with(
             log_still_running(child);
         }
     }
+}
+
+/// A suspended child would never get to the request to stop.
+fn resume(node: &LocalNode, child: Pid) {
+    let _is_running = node.resume(child);
 }
 
 fn send_exit(node: &LocalNode, parent: Pid, child: Pid, reason: ExitReason) {

@@ -17,10 +17,7 @@ pub const TURN_MAX: Duration = Duration::from_millis(400);
 /// The same in all turns.
 const TURNS_MAX: Duration = Duration::from_secs(2);
 
-/// The last part of the handover. It moves the items of the servers that were killed.
-pub const LAST_MOVE: Duration = Duration::from_millis(700);
-
-/// How long a queue of jobs waits for its attempts.
+/// The least time that a queue of jobs waits for its attempts.
 pub const JOB_GRACE_TIME: Duration = Duration::from_secs(4);
 
 /// How long it then waits for those that it has interrupted. They may block their threads.
@@ -267,13 +264,6 @@ pub fn child_backlog(limit: Duration) -> Duration {
     CHILD_BACKLOG_MAX.min(limit / 2)
 }
 
-/// Like [`child_backlog`], on the last host. The rest of the mailbox is lost if the whole cluster
-/// stops, so only a fifth is kept for the last handler and for `terminate`.
-#[must_use]
-pub fn child_backlog_on_last_host(limit: Duration) -> Duration {
-    CHILD_BACKLOG_MAX.min(limit / 5 * 4)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -306,10 +296,6 @@ mod tests {
             + store_timeout(Duration::ZERO, PATIENCE);
         assert_eq!(leave + CLUSTER_TIMEOUT, millis(19_750));
         assert!(time_of(StopMark::Leave) + RUNTIME_TIMEOUT < time_of(StopMark::Deadline));
-        assert_eq!(
-            time_of(StopMark::Interrupt) + LAST_MOVE,
-            time_of(StopMark::Handover)
-        );
     }
 
     #[test]
@@ -336,8 +322,6 @@ mod tests {
         assert_eq!(turns_timeout(millis(4_000)), millis(1_000));
         assert_eq!(turns_timeout(millis(15_000)), millis(2_000));
         assert_eq!(child_backlog(millis(5_000)), millis(2_500));
-        assert_eq!(child_backlog_on_last_host(millis(5_000)), millis(4_000));
         assert_eq!(child_backlog(Duration::MAX), millis(5_000));
-        assert_eq!(child_backlog_on_last_host(Duration::MAX), millis(5_000));
     }
 }

@@ -15,7 +15,7 @@ use crate::event::EventKind;
 use crate::id::Pid;
 use crate::mailbox::Info;
 use crate::node::LocalNode;
-use crate::process::{AnyProcess, SpawnOptions, current_pid};
+use crate::process::{AnyProcess, Keep, Keeping, KeptMessage, SpawnOptions, current_pid};
 
 /// A snapshot of a process, like `process_info` in OTP. Taking a snapshot needs no cooperation from
 /// the process, so it works even if the process is busy or blocked. If the process is running, the
@@ -298,6 +298,8 @@ pub struct ProcessType {
     pub(crate) has_events: bool,
     /// Whether a stop moves or stores the state.
     pub(crate) keeps_state: bool,
+    /// Set for a supervised child.
+    pub(crate) keeping: Option<Keeping>,
 }
 
 impl ProcessType {
@@ -310,6 +312,7 @@ impl ProcessType {
         skipped_terminate: None,
         has_events: false,
         keeps_state: false,
+        keeping: None,
     };
 
     /// A server with the state `S`. `kind` returns the kind of a message, and `name` its name. They
@@ -328,6 +331,7 @@ impl ProcessType {
             skipped_terminate: None,
             has_events: false,
             keeps_state: false,
+            keeping: None,
         }
     }
 
@@ -345,6 +349,23 @@ impl ProcessType {
     pub const fn with_kept_state(mut self, keeps_state: bool) -> Self {
         self.keeps_state = keeps_state;
         self
+    }
+
+    /// Returns the type of such a server under a supervisor, which passes its mailbox on.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn supervised<M: KeptMessage>(&self, keep: Keep) -> Self {
+        Self {
+            keeping: Some(Keeping::of::<M>(keep)),
+            ..*self
+        }
+    }
+
+    /// Returns `other`, unless this is the type of a supervised child.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn supervised_or(&'static self, other: &'static Self) -> &'static Self {
+        if self.keeping.is_some() { self } else { other }
     }
 
     /// Sets whether the server waits for events of its own.

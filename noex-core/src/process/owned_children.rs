@@ -21,6 +21,10 @@ use crate::{EventKind, report};
 /// shorter than [`LocalNode::KILL_TIMEOUT`], for which a stopping node waits for the owner.
 const KILL_TIMEOUT: Duration = Duration::from_millis(400);
 
+/// How long a child may make no progress while its node runs. This leaves time for its owner and its
+/// siblings, within the 5 s for which `stop` waits.
+const PATIENCE: Duration = Duration::from_secs(4);
+
 /// A child in the list of its owner.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct OwnedChild {
@@ -150,7 +154,8 @@ impl OwnedChildren {
             return;
         };
         let rule = stop_timeout.map_or(StopRule::Progress, StopRule::Within);
-        let mut watch = node.watch_stop(None, pid, rule);
+        let patience = node.planned_patience().unwrap_or(PATIENCE);
+        let mut watch = node.watch_stop(None, pid, rule).with_patience(patience);
 
         // An exit signal would skip the mailbox and `terminate` of a child that doesn't trap exits.
         child.post(Info::Stop(ExitReason::Shutdown));
@@ -165,7 +170,7 @@ impl OwnedChildren {
 
         let server = child.origin().process_type().server_type();
         let unhandled = child.mailbox().info().len;
-        let limit = stop_timeout.unwrap_or_else(|| node.stop_budget().patience());
+        let limit = stop_timeout.unwrap_or(patience);
         report!(
             warn, node, EventKind::ChildFailed, %pid, server?, unhandled, ?limit,
             "owned child did not stop in time: killing it, and dropping its unhandled messages; \

@@ -16,7 +16,7 @@ use noex_core::{CallError, ExitReason, LocalNode, NameError, NodeLocal, Pid, Rep
 use tokio::task::coop::poll_proceed;
 use tracing::Span;
 
-use crate::inspect::process_type;
+use crate::inspect::{process_type, supervised_type};
 use crate::lifecycle::ending::Seat;
 use crate::lifecycle::ownership::Ownership;
 use crate::run::server_loop::{StartArgs, spawn_server};
@@ -204,8 +204,8 @@ impl<S: GenServer> Start<S> {
     #[doc(hidden)]
     pub fn kept_mailbox(mut self, kept: KeptMailbox) -> Self {
         if let Some(options) = &mut self.starter.options {
-            options.spawn_options.process_type = process_type::<S>();
-            kept.prepare::<Request<S>>(&mut options.spawn_options);
+            let keep = kept.prepare(&mut options.spawn_options);
+            options.spawn_options.process_type = supervised_type::<S>(keep);
             options.seat = Some(Seat::of_kept(kept));
         }
         self
@@ -331,8 +331,8 @@ impl<S: GenServer> Start<S> {
 
     /// Sets how long an [owned](Self::owned_by) child may take to handle its queued messages and
     /// run `terminate` before its parent kills it. The timeout excludes the time that the child
-    /// spends stopping any children that it owns. By default, a child is only killed after 5 s
-    /// without progress, and a supervisor never.
+    /// spends stopping any children that it owns. By default, a child is only killed after 4 s
+    /// without progress, or 5 s in a shutdown. A supervisor has no limit by default.
     ///
     /// This has no effect on a server that is not owned. For the child of a supervisor, use
     /// `ChildSpec::shutdown`.
@@ -574,7 +574,8 @@ impl<S: GenServer> Start<S> {
     /// Spawns the process, which reports the result of `init` to the starter.
     fn create_process(&mut self, args: InitArgs<S::Args>) -> Result<(), StartError> {
         let mut spawn = self.starter.prepare()?;
-        spawn.options.process_type = process_type::<S>();
+        let given = spawn.options.process_type;
+        spawn.options.process_type = given.supervised_or(process_type::<S>());
         let args = StartArgs {
             args,
             seat: spawn.seat,

@@ -213,6 +213,9 @@ impl<S: GenServer> PoolQueue<S> {
             let is_free = worker.is_free(&self.process, cx);
             if had_message && !worker.has_message {
                 self.lag.handle_done(self.process.node(), index);
+                if self.stop.is_some() {
+                    self.process.node().note_progress_of(self.process.pid());
+                }
             }
             if is_free {
                 self.give_next_to(index);

@@ -51,14 +51,14 @@ impl ChildSpec {
     /// `choose` returns a node from the list, the child waits on
     /// [standby](crate::ChildState::Standby), and `choose` is called periodically.
     ///
-    /// - Losing a node counts as one restart, regardless of how many children ran on it. Losing
-    ///   several nodes together, as in a network partition, also counts as one restart. A graceful
-    ///   node shutdown does not count as a restart.
+    /// - Where a restart limit applies, losing a node counts as one restart, regardless of how many
+    ///   children ran on it. So does losing several nodes together, as in a network partition. A
+    ///   graceful node shutdown does not count as a restart.
     /// - A node on which `init` has failed is offered to `choose` again, unless you use
     ///   [`avoid_failed_nodes`](Self::avoid_failed_nodes).
     /// - The child is stopped if its supervisor exits or becomes unreachable. During a network
     ///   partition, the replacement can start before the old child has stopped.
-    /// - The child's mailbox is lost on restart, even with `keep_mailboxes`.
+    /// - The child's mailbox is lost on restart.
     ///
     /// To run a supervisor as the remote child, or to set start options, implement [`RemoteStart`].
     /// A `DistributedSupervisor` chooses nodes itself, and can't start a remote child.

@@ -95,15 +95,19 @@ async fn two_entity_types_of_one_program_can_have_the_same_name() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_supervised_stop_that_skips_terminate_is_reported() {
+async fn the_stop_of_a_parent_that_skips_terminate_is_reported() {
     let net = two_nodes().await;
     for traps_exits in [true, false] {
         let supervisor = Supervisor::builder()
             .child(ChildSpec::new("plain", || Plain::start(())))
             .child(ChildSpec::new("tidy", move || Tidy::start(traps_exits)));
         let supervisor = net.run_on("b", supervisor.start()).await.unwrap();
+        let linked = Tidy::start(traps_exits).link_with(supervisor.pid());
+        let linked = net.run_on("b", linked).await.unwrap();
         assert_eq!(warnings(&net).await, [""; 0]);
-        supervisor.stop().await.unwrap();
+        let stop = supervisor.stop().reason(ExitReason::Shutdown);
+        stop.await.unwrap();
+        linked.ended().await;
     }
     let [warning] = &warnings(&net).await[..] else {
         panic!("{:?}", warnings(&net).await);

@@ -98,12 +98,18 @@ machine!(TidyMachine {
     async fn terminate(&mut self, (): &(), _: &ExitReason, _: &mut StateContext<Self>) {}
 });
 
-/// Returns the warnings about a skipped `terminate` after a supervisor has stopped `child`.
+/// Returns the warnings about a skipped `terminate` after `child` has got an exit signal from its parent.
 async fn warnings_at_stop(child: ChildSpec) -> usize {
     let (log, _guard) = Log::start();
     let node = Node::start_local().await;
-    let start = Supervisor::builder().child(child).start();
-    node.within(start).await.unwrap().stop().await.unwrap();
+    let _current = node.enter();
+    let parent = DynamicSupervisor::builder().start().await.unwrap();
+    let child = parent.start_child(child.restart(Restart::Temporary)).await;
+    let child = child.unwrap();
+    let ended = node.local().ended(child);
+    let sent = node.local().exit(parent.pid(), child, ExitReason::Shutdown);
+    sent.unwrap();
+    ended.await;
     node.stop().await;
 
     // `programming_error` would fire an alert.

@@ -175,52 +175,44 @@ async fn an_overloaded_pool_keeps_answering_in_time() {
 
 #[tokio::test(start_paused = true)]
 async fn contract_c98_a_crash_of_a_worker_loses_only_the_call_that_it_had() {
-    for keeps_mailboxes in [false, true] {
-        let _node = Node::start_local().await;
-        let pool = pool_of(1);
-        let (mut builder, items) = builder(&pool);
-        if keeps_mailboxes {
-            builder = builder.keep_mailboxes();
-        }
-        let delay = RestartDelay {
-            first: 100 * MILLI,
-            max: 100 * MILLI,
-        };
-        let supervisor = builder.restart_delay(delay).start().await.unwrap();
+    let _node = Node::start_local().await;
+    let pool = pool_of(1);
+    let (builder, items) = builder(&pool);
+    let delay = RestartDelay {
+        first: 100 * MILLI,
+        max: 100 * MILLI,
+    };
+    let supervisor = builder.restart_delay(delay).start().await.unwrap();
 
-        let workers = Worker::at(pool.next_free());
-        let mut answers = Vec::new();
-        for item in 0..5 {
-            answers.push((
-                workers.crash().enqueue(),
-                workers.work(item, MILLI).enqueue(),
-            ));
-        }
-        for (crash, work) in answers {
-            assert!(matches!(crash.await, Err(CallError::Exited(_))));
-            assert_eq!(work.await, Ok(0));
-        }
-        assert_eq!(*items.lock(), [0, 1, 2, 3, 4]);
-        supervisor.stop().await.unwrap();
+    let workers = Worker::at(pool.next_free());
+    let mut answers = Vec::new();
+    for item in 0..5 {
+        answers.push((
+            workers.crash().enqueue(),
+            workers.work(item, MILLI).enqueue(),
+        ));
     }
+    for (crash, work) in answers {
+        assert!(matches!(crash.await, Err(CallError::Exited(_))));
+        assert_eq!(work.await, Ok(0));
+    }
+    assert_eq!(*items.lock(), [0, 1, 2, 3, 4]);
+    supervisor.stop().await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn contract_c98_a_pool_that_stops_first_handles_what_waits_for_a_free_worker() {
-    for keeps_mailboxes in [false, true] {
+    for is_stopped_alone in [false, true] {
         let node = Node::start_local().await;
         let pool = pool_of(2);
-        let (mut builder, items) = builder(&pool);
-        if keeps_mailboxes {
-            builder = builder.keep_mailboxes();
-        }
+        let (builder, items) = builder(&pool);
         let supervisor = builder.start().await.unwrap();
 
         let workers = Worker::at(pool.next_free());
         for item in 0..20 {
             workers.put(item, 100 * MILLI).unwrap();
         }
-        if keeps_mailboxes {
+        if is_stopped_alone {
             supervisor.stop().await.unwrap();
             assert_eq!(workers.work(0, MILLI).await, Err(CallError::NoProcess));
             assert_eq!(node.local().whereis("workers.next_free"), None);
@@ -232,11 +224,30 @@ async fn contract_c98_a_pool_that_stops_first_handles_what_waits_for_a_free_work
 }
 
 #[tokio::test(start_paused = true)]
-async fn with_kept_mailboxes_no_item_is_lost_if_all_workers_crash_while_the_pool_stops() {
+async fn c101_a_queue_that_hands_out_its_backlog_makes_progress() {
+    let node = Node::start_local().await;
+    let pool = pool_of(2);
+    let (builder, items) = builder(&pool);
+    builder.start().await.unwrap();
+    let workers = Worker::at(pool.next_free());
+    for item in 0..160 {
+        workers.put(item, 100 * MILLI).unwrap();
+    }
+
+    node.stop().await;
+    assert_eq!(items.lock().len(), 160);
+    assert_eq!(
+        node.local().event_count(noex_core::EventKind::ChildFailed),
+        0
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_item_is_lost_if_all_workers_crash_while_the_pool_stops() {
     let _node = Node::start_local().await;
     let pool = pool_of(2);
     let (builder, items) = builder(&pool);
-    let builder = builder.keep_mailboxes().shutdown(Shutdown::Unlimited);
+    let builder = builder.shutdown(Shutdown::Unlimited);
     let supervisor = builder.start().await.unwrap();
 
     let workers = Worker::at(pool.next_free());
@@ -251,11 +262,11 @@ async fn with_kept_mailboxes_no_item_is_lost_if_all_workers_crash_while_the_pool
 }
 
 #[tokio::test(start_paused = true)]
-async fn with_kept_mailboxes_a_restart_of_all_workers_loses_no_item_of_a_long_backlog() {
+async fn a_restart_of_all_workers_loses_no_item_of_a_long_backlog() {
     let _node = Node::start_local().await;
     let pool = pool_of(2);
     let (builder, items) = builder(&pool);
-    let builder = builder.keep_mailboxes().strategy(Strategy::OneForAll);
+    let builder = builder.strategy(Strategy::OneForAll);
     let _supervisor = builder.start().await.unwrap();
 
     // The backlog takes longer than the shutdown time of the queue.

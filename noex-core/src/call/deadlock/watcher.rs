@@ -63,6 +63,8 @@ impl DeadlockWatcher {
             for cycle in self.detector.handle_edges(check.local_edges(), now, took) {
                 if check.release_owner(&cycle)
                     || check.release_terminate(&cycle)
+                    || check.release_stopping(&cycle)
+                    || check.release_start(&cycle)
                     || check.report_local(&cycle)
                 {
                     let took = Instant::now().into_std() - now;
@@ -139,6 +141,45 @@ impl Check<'_> {
             }
         }
         false
+    }
+
+    /// If the cycle has a call between two servers that are both in `terminate`, fails it, and returns
+    /// `true`. Servers that are stopped together can't avoid that, so nothing is reported.
+    fn release_stopping(&self, cycle: &Cycle<WaitingCall>) -> bool {
+        let is_stopping = |address| {
+            let process = self.process(address);
+            let kind = process.and_then(|process| process.mailbox().header.last_kind.get());
+            kind == Some(crate::inspect::MessageKind::Stop)
+        };
+        let mut calls = cycle.iter().filter(|edge| edge.call.is_call());
+        let Some(edge) = calls.find(|edge| is_stopping(edge.caller) && is_stopping(edge.callee))
+        else {
+            return false;
+        };
+        edge.call.fail();
+        true
+    }
+
+    /// If the cycle has a call to a supervised child that has not got through its `init`, fails the
+    /// calls to that child, and returns `true`. Its start waits for their callers.
+    fn release_start(&self, cycle: &Cycle<WaitingCall>) -> bool {
+        let mut calls = cycle.iter().filter(|edge| edge.call.is_call());
+        calls.any(|edge| self.refuse_calls_to_starting(edge.callee))
+    }
+
+    fn refuse_calls_to_starting(&self, child: usize) -> bool {
+        let Some(child) = self.process(child) else {
+            return false;
+        };
+        let is_refusing = child
+            .mailbox()
+            .kept()
+            .is_some_and(|kept| kept.refuse_calls());
+        if is_refusing {
+            let pid = child.pid();
+            crate::info!(%pid, "a child can't start while a caller waits for it: failing its calls");
+        }
+        is_refusing
     }
 
     fn is_below(&self, caller: usize, ancestor: Pid) -> bool {
@@ -228,6 +269,9 @@ impl Check<'_> {
             let Some(wait) = probes.find(hop) else {
                 return;
             };
+
+            // This ends the cycle, unless the child is called by none of its processes.
+            self.refuse_calls_to_starting(wait.caller);
 
             if chain.len() == cycle.len() {
                 if probes.handle_confirmed(hop) {

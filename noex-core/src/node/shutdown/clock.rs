@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep_until};
 use super::standstill::Standstill;
 use crate::id::Pid;
 use crate::node::LocalNode;
-use crate::sorted::SortedMap;
+use crate::sorted::{SortedMap, SortedSet};
 use crate::stop_budget::{StopBudget, StopMark};
 
 #[derive(Default)]
@@ -22,11 +22,14 @@ pub(super) struct StopClock {
 #[derive(Default)]
 pub(super) struct State {
     pub(super) budget: StopBudget,
+    is_planned: bool,
     /// From when the budget counts. `None` until the node stops.
     origin: Option<Instant>,
     pub(super) last_progress: Option<Instant>,
     /// The processes that wait for the stop of their children, each with the number of these.
     pub(super) waiters: SortedMap<Pid, usize>,
+    /// The children that have reported progress since their watch has last looked.
+    pub(super) reports: SortedSet<Pid>,
     pub(super) standstill: Standstill,
 }
 
@@ -51,7 +54,10 @@ impl LocalNode {
     /// Sets the budget for a stop that begins later. Its patience applies from now on.
     #[doc(hidden)]
     pub fn plan_stop(&self, budget: StopBudget) {
-        self.stop_clock().state.lock().budget = budget;
+        let clock = self.stop_clock();
+        let mut state = clock.state.lock();
+        state.budget = budget;
+        state.is_planned = true;
     }
 
     /// Returns the budget of the current or the planned stop.
@@ -59,6 +65,13 @@ impl LocalNode {
     #[must_use]
     pub fn stop_budget(&self) -> StopBudget {
         self.stop_clock().state.lock().budget
+    }
+
+    /// Returns the patience of the stop, if one is planned or has begun.
+    pub(crate) fn planned_patience(&self) -> Option<Duration> {
+        let clock = self.stop_clock();
+        let state = clock.state.lock();
+        (state.is_planned || state.origin.is_some()).then(|| state.budget.patience())
     }
 
     /// Starts the clock, with the [planned](Self::plan_stop) budget that counts from `asked`.
@@ -82,6 +95,17 @@ impl LocalNode {
     #[doc(hidden)]
     pub fn note_stop_progress(&self) {
         self.stop_clock().state.lock().note_progress(Instant::now());
+    }
+
+    /// Records the progress of a stopping child that has taken its messages out of its mailbox.
+    #[doc(hidden)]
+    pub fn note_progress_of(&self, child: Pid) {
+        let parent = self.parent_of(child);
+        let clock = self.stop_clock();
+        let mut state = clock.state.lock();
+        if parent.is_some_and(|parent| state.waiters.contains_key(&parent)) {
+            state.reports.insert(child);
+        }
     }
 
     /// Returns the time of `mark`, or `None` if the node does not stop. It can still become later.

@@ -36,7 +36,7 @@ impl LocalNode {
             for pid in &orphans {
                 watches.entry(*pid).or_insert_with(|| {
                     let watch = self.watch_stop(None, *pid, StopRule::Progress);
-                    watch.with_limits(each, deadline).unhurried()
+                    watch.with_patience(each).until(deadline).unhurried()
                 });
             }
             let stop_by = deadline.min(deadline_after(Instant::now(), each));

@@ -122,7 +122,7 @@ impl LocalNode {
             let watch = self.watch_stop(None, root.pid, StopRule::Progress);
             self.ask_to_stop(root.pid);
             match end {
-                Some(end) => watch.with_limits(each, end),
+                Some(end) => watch.with_patience(each).until(end),
                 None => watch.of_root(StopBudget::DIRECT.patience()),
             }
         };

@@ -63,8 +63,9 @@ pub struct StopWatch {
     children: SortedMap<Pid, Progress>,
     /// For a process that the node waits for: the least time that the node gives it.
     root_time: Option<Duration>,
-    /// Replaces the patience of the node, and adds a deadline.
-    limits: Option<(Duration, Instant)>,
+    /// Replaces the patience of the node.
+    patience: Option<Duration>,
+    deadline: Option<Instant>,
     is_hurried: bool,
 }
 
@@ -103,7 +104,8 @@ impl LocalNode {
                 .map(Instant::from_std),
             children: SortedMap::new(),
             root_time: None,
-            limits: None,
+            patience: None,
+            deadline: None,
             is_hurried: false,
         }
     }
@@ -144,9 +146,14 @@ impl StopWatch {
         self
     }
 
-    /// Gives the process `patience` instead of that of the node, and no time beyond `deadline`.
-    pub(super) const fn with_limits(mut self, patience: Duration, deadline: Instant) -> Self {
-        self.limits = Some((patience, deadline));
+    /// Gives the process `patience` instead of that of the node.
+    pub(crate) const fn with_patience(mut self, patience: Duration) -> Self {
+        self.patience = Some(patience);
+        self
+    }
+
+    pub(super) const fn until(mut self, deadline: Instant) -> Self {
+        self.deadline = Some(deadline);
         self
     }
 
@@ -266,6 +273,15 @@ impl StopWatch {
         }
 
         let mut state = self.clock.state.lock();
+        if state.reports.remove(&self.pid) {
+            // Such a process can't skip its messages, so it is killed instead.
+            let is_late = self.hurry_time(&state).is_some_and(|time| time <= now);
+            if is_late && self.rule == StopRule::Progress {
+                return None;
+            }
+            self.since = now;
+            state.note_progress(now);
+        }
         if matches!(self.rule, StopRule::Within(limit) if limit < Duration::MAX) {
             // The program has granted this time, so a lifted deadline must not take it away.
             state.note_progress(now);
@@ -369,14 +385,13 @@ impl StopWatch {
 
     /// Returns when the process is out of time, unless it makes progress before.
     fn end(&self, state: &State) -> Option<Instant> {
-        let (patience, deadline) = self.limits.unzip();
-        let patience = patience.unwrap_or_else(|| state.budget.patience());
+        let patience = self.patience.unwrap_or_else(|| state.budget.patience());
         let by_rule = match self.rule {
             StopRule::Progress => self.shared_end.or(self.since.checked_add(patience)),
             StopRule::Within(limit) => self.asked.checked_add(limit),
             StopRule::Unlimited => None,
         };
-        let ends = [by_rule, deadline, self.end_of_root(state, patience)];
+        let ends = [by_rule, self.deadline, self.end_of_root(state, patience)];
         ends.into_iter().flatten().min()
     }
 
@@ -398,7 +413,9 @@ impl Drop for StopWatch {
         let Some(waiter) = self.waiter else {
             return;
         };
-        let waiters = &mut self.clock.state.lock().waiters;
+        let mut state = self.clock.state.lock();
+        state.reports.remove(&self.pid);
+        let waiters = &mut state.waiters;
         match waiters.get_mut(&waiter) {
             Some(count) if *count > 1 => *count -= 1,
             Some(_) | None => {

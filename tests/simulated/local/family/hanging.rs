@@ -13,7 +13,7 @@ fn poll(name: &str) {
 }
 
 /// Stops the node, and checks that this takes the `expected` time, and at most 0.7 s more.
-async fn stop_in(node: &Node, expected: Duration) {
+async fn stop_in(node: &Node, journal: &Journal, expected: Duration) {
     let began = Instant::now();
     node.stop().await;
     let taken = began.elapsed();
@@ -21,7 +21,9 @@ async fn stop_in(node: &Node, expected: Duration) {
         (expected..expected + MILLISECOND * 700).contains(&taken),
         "{taken:?}"
     );
-    assert_eq!(node.local().overdue_kills(), 0);
+    // Each member has a `terminate`, so each kill counts.
+    let killed = journal.names(Event::Dropped).len() - journal.names(Event::Terminated).len();
+    assert_eq!(node.local().overdue_kills(), killed as u64);
 }
 
 #[tokio::test(start_paused = true)]
@@ -38,7 +40,7 @@ async fn contract_c98_a_linked_child_in_a_long_poll_gets_its_time_once() {
         parent.start(&journal).await.unwrap();
         poll("child");
 
-        stop_in(&node, SECOND * 5).await;
+        stop_in(&node, &journal, SECOND * 5).await;
         assert_eq!(journal.count("child", Event::Dropped), 1);
         assert_eq!(journal.names(Event::Terminated).len(), older_servers + 1);
         assert_eq!(log.counts("did not stop in time after its parent"), [1]);
@@ -57,7 +59,7 @@ async fn contract_c98_generations_that_hang_are_killed_together() {
         poll(name);
     }
 
-    stop_in(&node, SECOND * 5).await;
+    stop_in(&node, &journal, SECOND * 5).await;
     assert_eq!(journal.names(Event::Terminated), ["parent", "idle"]);
     assert_eq!(journal.names(Event::Dropped).len(), 5);
 }
@@ -77,7 +79,7 @@ async fn the_children_of_several_parents_hang_at_the_same_time() {
             }
         }
 
-        stop_in(&node, SECOND * 6).await;
+        stop_in(&node, &journal, SECOND * 6).await;
         assert_eq!(journal.names(Event::Dropped).len(), 11 * parents);
     }
 }
@@ -93,7 +95,7 @@ async fn a_long_handler_that_ends_soon_after_its_parent_outlasts_the_hang_of_ano
     poll("hanging");
     Member::at("slow").work(MILLISECOND * 5_800).unwrap();
 
-    stop_in(&node, MILLISECOND * 7_800).await;
+    stop_in(&node, &journal, MILLISECOND * 7_800).await;
     assert_eq!(journal.names(Event::Terminated), ["newer", "older", "slow"]);
 }
 
@@ -104,7 +106,7 @@ async fn a_terminate_that_hangs_gets_its_time_once() {
     let parent = Plan::new("parent").with([Plan::linked("child").stops_in(FOREVER)]);
     parent.start(&journal).await.unwrap();
 
-    stop_in(&node, SECOND * 5).await;
+    stop_in(&node, &journal, SECOND * 5).await;
     assert_eq!(journal.count("child", Event::Dropped), 1);
 }
 
@@ -118,7 +120,7 @@ async fn the_child_of_a_supervised_server_hangs_only_once() {
     Supervisor::builder().child(worker).start().await.unwrap();
     poll("child");
 
-    stop_in(&node, SECOND * 5).await;
+    stop_in(&node, &journal, SECOND * 5).await;
     assert_eq!(journal.names(Event::Terminated), ["worker"]);
 }
 
@@ -144,7 +146,7 @@ async fn the_child_of_an_entity_hangs_only_once() {
     Room::of(1_u8).open().await.unwrap();
     poll("child");
 
-    stop_in(&node, SECOND * 5).await;
+    stop_in(&node, &journal, SECOND * 5).await;
     assert_eq!(journal.count("child", Event::Dropped), 1);
 }
 
@@ -162,7 +164,7 @@ async fn a_supervised_worker_that_hangs_is_killed_with_a_child_above_it() {
     poll("child");
     poll("worker");
 
-    stop_in(&node, SECOND * 5).await;
+    stop_in(&node, &journal, SECOND * 5).await;
     assert_eq!(journal.count("worker", Event::Started), 1);
     assert_eq!(journal.count("worker", Event::Dropped), 1);
 }
@@ -176,7 +178,7 @@ async fn a_healthy_child_of_one_that_hangs_keeps_its_time() {
     parent.start(&journal).await.unwrap();
     poll("child");
 
-    stop_in(&node, SECOND * 9).await;
+    stop_in(&node, &journal, SECOND * 9).await;
     assert_eq!(journal.names(Event::Terminated), ["parent", "healthy"]);
 }
 
@@ -193,7 +195,7 @@ async fn contract_c98_a_child_that_makes_progress_outlasts_a_sibling_that_hangs(
         Member::at("busy").work(SECOND).unwrap();
     }
 
-    stop_in(&node, SECOND * 9).await;
+    stop_in(&node, &journal, SECOND * 9).await;
     assert_eq!(journal.names(Event::Terminated), ["parent", "busy"]);
 }
 
@@ -206,7 +208,7 @@ async fn the_time_of_a_child_begins_when_its_parent_has_exited() {
     parent.start(&journal).await.unwrap();
     Member::at("grandchild").work(SECOND * 8).unwrap();
 
-    stop_in(&node, SECOND * 8).await;
+    stop_in(&node, &journal, SECOND * 8).await;
     assert_eq!(journal.count("grandchild", Event::Terminated), 1);
 }
 
@@ -218,7 +220,7 @@ async fn a_linked_child_that_stops_its_owned_children_does_not_hang() {
     let parent = Plan::new("parent").with([Plan::linked("child").with(owned)]);
     parent.start(&journal).await.unwrap();
 
-    stop_in(&node, SECOND * 6).await;
+    stop_in(&node, &journal, SECOND * 6).await;
     let order = ["parent", "child", "two", "one"];
     assert_eq!(journal.names(Event::Terminated), order);
 }
@@ -234,6 +236,6 @@ async fn a_linked_supervisor_that_stops_a_slow_worker_does_not_hang() {
     let supervisor = Supervisor::builder().child(worker).start();
     supervisor.link_with(parent.pid()).await.unwrap();
 
-    stop_in(&node, SECOND * 8).await;
+    stop_in(&node, &journal, SECOND * 8).await;
     assert_eq!(journal.count("worker", Event::Terminated), 1);
 }

@@ -48,7 +48,7 @@ async fn contract_c98_older_children_get_a_second_after_the_limit_of_the_node() 
         let began = Instant::now();
         node.stop().await;
         assert_eq!(journal.count("database", Event::Terminated), 1);
-        assert!(began.elapsed() <= SECOND * 6, "{:?}", began.elapsed());
+        assert!(began.elapsed() <= SECOND * 15, "{:?}", began.elapsed());
     }
 }
 
@@ -150,13 +150,14 @@ async fn a_later_kill_by_noex_takes_the_second_away() {
     let node = Node::start_local().await;
     let children = [Plan::new("hangs").stops_in(FOREVER)];
     let shop = Plan::linked("shop").stops_in(FOREVER).with(children);
-    let supervisor = Supervisor::builder().child(supervised(shop, &Journal::default()));
+    let shop = supervised(shop, &Journal::default()).shutdown(Shutdown::After(SECOND * 5));
+    let supervisor = Supervisor::builder().child(shop);
     let supervisor = supervisor.start().await.unwrap();
+    let shop = node.local().whereis("shop").unwrap();
     let stopped = supervisor.stop().timeout(MILLISECOND * 5_100).await;
     assert_eq!(stopped, Err(CallError::Timeout));
 
     let began = Instant::now();
-    let shop = node.local().whereis("shop").unwrap();
     node.local().end_process(shop, ExitReason::Killed);
     node.local().ended(shop).await;
     assert_eq!(began.elapsed(), Duration::ZERO);
@@ -187,14 +188,15 @@ async fn contract_c98_the_log_names_the_children_that_are_killed_and_the_limit_t
         let journal = Journal::default();
         let mut supervisor = None;
         if is_supervised {
-            let builder = Supervisor::builder().child(supervised(shop(), &journal));
+            let shop = supervised(shop(), &journal).shutdown(Shutdown::After(SECOND * 5));
+            let builder = Supervisor::builder().child(shop);
             supervisor = Some(builder.start().await.unwrap());
         } else {
             shop().start(&journal).await.unwrap();
         }
         let shop = node.local().whereis("shop").unwrap();
         for _ in 0..100 {
-            let plan = Plan::new("worker").stops_in(MILLISECOND * 100);
+            let plan = Plan::new("worker").stops_in(MILLISECOND * 200);
             let worker = Member::start((plan, journal.clone()));
             worker.owned_by(shop).await.unwrap();
         }

@@ -109,7 +109,7 @@ async fn the_parent_sees_no_connection_if_a_plain_process_answers_the_stop_with_
 }
 
 #[tokio::test(start_paused = true)]
-async fn workers_that_are_killed_fail_no_stop_and_their_parents_see_no_connection() {
+async fn the_parents_of_workers_that_are_killed_see_no_connection() {
     let net = cluster(2).await;
     let parents = [start_parent(&net), start_parent(&net)];
     for parent in parents {
@@ -125,7 +125,7 @@ async fn workers_that_are_killed_fail_no_stop_and_their_parents_see_no_connectio
 
     stop_b(&net).await;
     assert_eq!(alive(), "");
-    assert_eq!(b.local().overdue_kills(), 0);
+    assert_eq!(b.local().overdue_kills(), 2);
     for watch in watches {
         assert_eq!(watch.await.unwrap(), ExitReason::NoConnection);
     }

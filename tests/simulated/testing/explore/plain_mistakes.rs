@@ -44,7 +44,7 @@ programs! {
     supervision::confirmed_before_the_work([Crash], 1): "crashes",
     moves::field_that_does_not_move([Deploy], 1): "`#[serde(skip)]`",
     moves::timer_that_does_not_move([Deploy], 1): "starts with the state that has moved",
-    moves::exits_are_not_trapped([Deploy], 1): "`cx.trap_exit(true)`",
+    moves::buffer_is_not_flushed([Deploy], 1): "assertion `left == right` failed",
     order::servers_call_each_other(Fault::COMMON, 1): ", which waits for Player",
     order::read_and_then_write([Delay], 1): "set(count: 1) (2 times)",
     order::retry_with_a_new_id([Timeout, Delay], 1): "add begins 11 s late",

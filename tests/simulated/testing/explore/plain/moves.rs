@@ -100,7 +100,7 @@ pub(crate) mod timer_that_does_not_move {
     }
 }
 
-pub(crate) mod exits_are_not_trapped {
+pub(crate) mod buffer_is_not_flushed {
     use super::*;
 
     struct Journal {
@@ -111,7 +111,6 @@ pub(crate) mod exits_are_not_trapped {
     #[noex::server]
     impl Journal {
         fn init(world: World, cx: &mut Context<Self>) -> Self {
-            cx.trap_exit(!world.is_wrong);
             cx.cast_interval(20 * MOMENT, || JournalCast::Flush);
             Self { world, buffered: 0 }
         }
@@ -128,7 +127,9 @@ pub(crate) mod exits_are_not_trapped {
 
         #[terminate]
         fn close(&mut self, _reason: &ExitReason) {
-            self.flush();
+            if !self.world.is_wrong {
+                self.flush();
+            }
         }
     }
 
