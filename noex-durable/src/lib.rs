@@ -54,7 +54,7 @@ pub use conflicts::{ClusterName, Conflicts, JoinScope, Joiner, OtherStore, State
 pub use jobs::{Attempt, JobFunction, JobQueue, Jobs, StepType, StepWitness};
 pub use jobs::{Controls, Failing, JobActivity, JobKey, KeyShape, Summary, key_text};
 pub use jobs::{Ends, GivenUp, error_group};
-pub use jobs::{Residences, Urgency, VACATE_TIME, Vacate, wait_for_attempts};
+pub use jobs::{Residences, Urgency, VACATE_TIME, Vacate, attempts_ended};
 pub use jobs::{has_queue, job_function_of, job_host_name, job_kind, job_queue_name};
 pub use leases::{Claim, LEAD_TIME, Leases};
 pub use noex_gen_server::durable::JobId;

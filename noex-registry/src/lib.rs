@@ -57,8 +57,6 @@ pub use item_router::{Detour, ItemRouter};
 pub use items::Item;
 #[doc(hidden)]
 pub use kept_names::NameKeeper;
-#[doc(hidden)]
-pub use refusal::Refusal;
 pub use presence::{Presence, PresenceError, PresenceWatcher};
 pub use proto::{ClaimHistory, GroupEvent, ItemEvent, ItemHolder};
 #[doc(hidden)]
@@ -69,6 +67,8 @@ pub use proto::{Losses, Probation};
 pub use published::SPAWNER_GROUPS;
 pub use published::Stats;
 pub use publishing::{Listener, Missed, PublishingStats};
+#[doc(hidden)]
+pub use refusal::Refusal;
 pub use registry::Registry;
 #[doc(hidden)]
 pub use standby::StandbyDelay;

@@ -51,7 +51,7 @@ type Known = Vec<(Arc<str>, Vec<Pid>)>;
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let _node = noex::testing::node().await;
 /// let counter = ChildSpec::new("counter", || Agent::start(|| 0_u32).name("counter"));
-/// Supervisor::builder().keep_mailboxes().child(counter).start().await?;
+/// Supervisor::builder().child(counter).start().await?;
 ///
 /// Agent::update("counter", |count: &mut u32| *count += 1).await?;
 /// Agent::cast("counter", |_: &mut u32| panic!("overflow"))?;

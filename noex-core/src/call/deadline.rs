@@ -110,6 +110,10 @@ struct ChunkState {
 }
 
 impl Deadlines {
+    pub(super) const fn id(&self) -> u32 {
+        self.id
+    }
+
     pub(crate) fn new() -> Self {
         static NEXT_ID: AtomicU32 = AtomicU32::new(0);
         let mut bits = BITS.lock();

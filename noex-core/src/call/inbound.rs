@@ -307,6 +307,16 @@ impl Inbound {
         }
     }
 
+    /// Records that the receiver does not owe the reply, because the caller only watches it.
+    #[doc(hidden)]
+    pub fn forget_receiver(&self, node: &LocalNode) {
+        if let Some(call) = self.own_call()
+            && let Some(mut receiver) = node.inbound_calls().open.get_mut(&call)
+        {
+            *receiver = None;
+        }
+    }
+
     /// Turns the message back into one that can be delivered or sent. Its calls stay unanswered.
     #[doc(hidden)]
     #[must_use]
@@ -560,6 +570,17 @@ impl InboundCalls {
     /// Returns the address of the process that has an open call.
     pub(super) fn receiver(&self, call: ReplyAddress) -> Option<usize> {
         *self.open.get(&call)?
+    }
+
+    /// Returns the open calls, each with the address of the process that has it.
+    pub(super) fn receivers(&self) -> Vec<(ReplyAddress, usize)> {
+        let mut receivers = Vec::new();
+        for open in &self.open {
+            if let Some(receiver) = *open.value() {
+                receivers.push((*open.key(), receiver));
+            }
+        }
+        receivers
     }
 
     /// Returns the addresses of the processes that have calls from other nodes than `own`.

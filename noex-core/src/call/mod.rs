@@ -28,6 +28,7 @@ mod reply_watch;
 mod skipped;
 mod queued_calls;
 mod awaited;
+mod owed_replies;
 mod process_wait;
 #[cfg(test)]
 #[cfg(not(noex_loom))]
@@ -38,9 +39,11 @@ pub use call_edge::CallEdge;
 pub use call_kind::CallKind;
 pub use call_time::CallTime;
 pub use deadline::{Wait, deadline_after};
-pub use deadlock::{Deadlock, DeadlockedProcess, Deadlocks};
+pub use deadlock::{Blockers, Deadlock, DeadlockedProcess, Deadlocks};
 pub use error::{CallError, ReplyAddress};
 pub use inbound::Inbound;
+#[doc(hidden)]
+pub use owed_replies::{Moment, OwedReplies};
 pub use process_wait::ProcessWait;
 #[doc(hidden)]
 pub use queued_calls::{OpenCall, dropping_state, is_dropped_by_exit};

@@ -75,7 +75,7 @@ impl<M> Batch<M> {
         self.queue().push_back(incoming);
     }
 
-    pub(super) fn push_front(&mut self, incoming: Incoming<M>) {
+    pub(crate) fn push_front(&mut self, incoming: Incoming<M>) {
         self.queue().push_front(incoming);
     }
 
@@ -95,7 +95,7 @@ impl<M> Batch<M> {
     }
 
     /// Removes an item. Moves the items before it, which the search for it has passed too.
-    pub(super) fn remove(&mut self, index: usize) -> Option<Incoming<M>> {
+    pub(crate) fn remove(&mut self, index: usize) -> Option<Incoming<M>> {
         let mut earlier = Self::new();
         while earlier.len() < index
             && let Some(item) = self.pop_front()

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::claim::Claims;
 use super::congestion::Congestion;
-use super::kept::Kept;
+use super::kept::Restart;
 use super::late_casts::LateCasts;
 use super::overload::Behind;
 use super::pool_worker::PoolWorker;
@@ -17,7 +17,7 @@ use crate::call::{ReplyTo, SkipReason, SkippedCalls};
 use crate::exit::ExitReason;
 use crate::id::Pid;
 use crate::inspect::TracedMessage;
-use crate::process::{ExitNotes, Failure, OwnedChild, wake};
+use crate::process::{ExitNotes, Failure, KeptMailbox, OwnedChild, wake};
 use crate::sync::{AtomicU8, Ordering};
 use crate::trace::ProcessSpan;
 
@@ -73,8 +73,9 @@ pub(super) struct Control {
     /// process's task.
     pub(super) receiver: Option<Waker>,
     observers: Observers,
-    /// Set for a supervised child.
-    pub(super) kept: Option<Box<Kept>>,
+    /// Set for a supervised child, unless it is parked. Senders find the next process through it.
+    pub(super) kept: Option<KeptMailbox>,
+    pub(super) restart: Option<Box<Restart>>,
     /// Boxed to keep `Control` small, because few mailboxes need the extras.
     extras: Option<Box<MailboxExtras>>,
 }
@@ -205,6 +206,24 @@ impl Control {
             extras,
             ..Self::default()
         }))
+    }
+
+    /// Returns `true` if the mailbox would behave the same without this value.
+    pub(super) fn is_unused(&self) -> bool {
+        matches!(
+            self,
+            Self {
+                exit: None,
+                is_killed: false,
+                has_lost_parent: false,
+                late_casts: LateCasts::Accepted,
+                receiver: None,
+                observers: Observers { first: None, .. },
+                kept: None,
+                restart: None,
+                extras: None,
+            }
+        )
     }
 
     pub(super) fn has_waiting_senders(&self) -> bool {

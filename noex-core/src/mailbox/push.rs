@@ -149,7 +149,7 @@ impl<M> Mailbox<M> {
         let mut locked = self.locked.lock();
         let header = &self.header;
         if locked.state.sealed
-            || locked.state.kept().is_some()
+            || locked.state.restart().is_some()
             || !header.has_room(locked.items.len())
             || header.pressure.load(Ordering::Relaxed) & (CLAIMED | STOP_QUEUED) != 0
         {

@@ -10,6 +10,7 @@ use super::shared::{
     CLOSED, Guard, Header, Locked, NOT_PRESSURE, ROOM_WANTED, Shared, State, saturating_u32,
 };
 use super::{AnyMailbox, Batch, Incoming, Mailbox, Overflow};
+use crate::inspect::MessageKind;
 use crate::sync::Ordering;
 
 /// The number of messages after which the receiver of a large mailbox updates `taken`.
@@ -95,6 +96,13 @@ impl<M> Mailbox<M> {
     #[doc(hidden)]
     pub fn release_held(&self, held: usize) {
         self.as_any().release_held(held);
+    }
+
+    /// Returns the kind of the last message that the receiver has taken.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn last_kind(&self) -> Option<MessageKind> {
+        self.header.last_kind.get()
     }
 
     /// Returns the number of senders that wait for room.

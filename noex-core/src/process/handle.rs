@@ -302,8 +302,7 @@ impl dyn AnyProcess {
         if !self.is_server() || self.key().is_some() {
             return;
         }
-        let kept = self.mailbox().kept();
-        if !kept.is_some_and(|kept| kept.is_kept_after(reason)) {
+        if !self.is_kept_after(reason) {
             self.mailbox().refuse_late_casts();
         }
     }

@@ -2,42 +2,72 @@
 //!
 //! The rules are in `docs/design/kept-mailboxes.md`.
 
+use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::{AnyProcess, Process, Scope, SpawnOptions, catch, fail_after_end};
-use crate::call::Inbound;
+use super::{AnyProcess, Keeping, Process, Scope, SpawnOptions, catch, fail_after_end};
+use crate::call::{Inbound, ProcessWait};
 use crate::exit::ExitReason;
 use crate::id::Pid;
-use crate::inspect::MessageKind;
-use crate::mailbox::{Incoming, Info, Overflow};
+use crate::mailbox::Info;
 use crate::node::{Ended, LocalNode};
-use crate::signal::Encoded;
 use crate::{EventKind, report};
 
 /// Leads from each process of a supervised child to the one that takes its messages now. The
 /// supervisor must [close](Self::close) it.
 #[doc(hidden)]
 #[derive(Clone)]
-pub struct KeptMailbox(Arc<Shared>);
-
-struct Shared {
-    /// The id of the child, for the log.
-    child: Arc<str>,
+pub struct KeptMailbox(
     /// Locked for a whole handover, so that a sender which has found the old mailbox sealed waits
     /// until the new one has all earlier messages.
-    state: Mutex<State>,
-}
+    Arc<Mutex<State>>,
+);
+
+/// Stands for the [`KeptMailbox`] of a running child, and needs no memory of its own. The mailbox is
+/// created again when the child ends, or when it is [unparked](Self::unpark).
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct ParkedMailbox(Arc<dyn AnyProcess>);
 
 struct State {
     keep: Keep,
-    template: Option<Template>,
     /// The process that was started last. It may have ended.
     started: Option<Arc<dyn AnyProcess>>,
+    /// Whether that process may still be in its `init`.
+    is_starting: bool,
     /// The process that has taken over its messages and names, and has no task yet.
     next: Option<Arc<dyn AnyProcess>>,
+    /// Shows the deadlock detector that `next` waits for the supervisor.
+    wait: Option<ProcessWait>,
+    /// `None` until `started` ends.
+    last_end: Option<LastEnd>,
+}
+
+/// How the last process of a child has ended.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, Default)]
+#[non_exhaustive]
+pub struct LastEnd {
+    /// Whether it had got through `init` and the continuations of that.
+    pub has_served: bool,
+    pub fault: Fault,
+}
+
+/// What has ended a supervised child.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[expect(clippy::exhaustive_enums, reason = "supervisors handle each variant")]
+pub enum Fault {
+    /// Anything but the message of another process: its start, a timer, a signal, its own cast.
+    #[default]
+    Own,
+    /// The call or the cast of another process.
+    Message,
+    /// Such a message, which was already queued when the previous process ended.
+    InheritedMessage,
 }
 
 /// After which ends of a process its mailbox is kept.
@@ -50,40 +80,64 @@ pub enum Keep {
     Never,
 }
 
-/// What depends on the type of the child.
-#[derive(Clone, Copy)]
-struct Template {
-    options: SpawnOptions,
-    create: fn(&LocalNode, &SpawnOptions) -> Arc<dyn AnyProcess>,
-    count_casts: fn(Arc<dyn AnyProcess>) -> usize,
+impl Keep {
+    /// After a kill or an exit signal, a process does not know its exit reason. It then hands its
+    /// mailbox over, and the supervisor decides.
+    fn applies_to(self, reason: Option<&ExitReason>) -> bool {
+        match self {
+            Self::Always => true,
+            Self::AfterFailure => reason.is_none_or(|reason| !reason.is_orderly()),
+            Self::Never => false,
+        }
+    }
 }
 
 impl KeptMailbox {
-    /// Creates the mailbox of `child`, which has no process yet.
+    /// Creates the mailbox of a child that has no process yet.
     #[must_use]
-    pub fn new(child: Arc<str>) -> Self {
-        let state = Mutex::new(State {
-            keep: Keep::Never,
-            template: None,
-            started: None,
+    pub fn new(keep: Keep) -> Self {
+        Self::with(keep, None)
+    }
+
+    fn with(keep: Keep, started: Option<Arc<dyn AnyProcess>>) -> Self {
+        Self(Arc::new(Mutex::new(State {
+            keep,
+            started,
+            is_starting: false,
             next: None,
-        });
-        Self(Arc::new(Shared { child, state }))
+            wait: None,
+            last_end: None,
+        })))
+    }
+
+    /// Returns the mailbox of a supervised child, even if it is parked.
+    fn of(process: &Arc<dyn AnyProcess>) -> Self {
+        let create = || Self::with(process.keeping().keep, Some(Arc::clone(process)));
+        process.mailbox().kept_or_else(&create)
+    }
+
+    /// Frees the memory of this mailbox, if the child runs, has never ended, and no clone is in use.
+    #[must_use]
+    pub fn park(&self) -> Option<ParkedMailbox> {
+        let mut state = self.0.lock();
+        // Only the lock of the child's mailbox gives others a clone.
+        let is_unshared = || Arc::strong_count(&self.0) == 2;
+        let is_parked =
+            state.last_end.is_none() && state.started.as_ref()?.mailbox().forget_kept(&is_unshared);
+        state.started.take_if(|_| is_parked).map(ParkedMailbox)
     }
 
     /// Sets after which ends the mailbox is kept.
     pub fn keep(&self, keep: Keep) {
-        self.0.state.lock().keep = keep;
+        self.0.lock().keep = keep;
     }
 
     /// Changes `options`, so that a start with them runs in the process that has the messages.
-    pub fn prepare<M: Send + 'static>(&self, options: &mut SpawnOptions) {
-        let template = Template {
-            options: *options,
-            create: |node, options| Process::<M>::new(node, options, None),
-            count_casts: count_casts::<M>,
-        };
-        options.unstarted = self.set_template(template);
+    /// Returns after which ends the mailbox is kept.
+    pub fn prepare(&self, options: &mut SpawnOptions) -> Keep {
+        let state = self.0.lock();
+        options.unstarted = state.next.as_ref().map(|next| next.pid());
+        state.keep
     }
 
     /// Records that the child starts as `pid`.
@@ -91,51 +145,98 @@ impl KeptMailbox {
         let Some(process) = node.process(pid) else {
             return;
         };
-        process.mailbox().set_kept(self.clone());
+        process.mailbox().set_kept(self);
         process.mailbox().resume();
 
-        let mut state = self.0.state.lock();
+        let mut state = self.0.lock();
         state.started = Some(process);
+        state.is_starting = true;
+        state.last_end = None;
         let next = state.next.take();
-        let template = state.template;
+        let _wait = state.wait.take();
         drop(state);
 
         // The child may have started on another node of the program.
         if let Some(next) = next
             && next.pid() != pid
-            && let Some(template) = template
         {
-            self.discard(&next, template);
+            discard(&next, None);
         }
     }
 
-    /// Creates the successor of `pid`, which ends, and gives it the local names. `pass_mail` must
-    /// seal the mailbox, and move its messages to the given process. Does nothing if the mailbox is
-    /// not kept.
-    pub fn hand_over(&self, pid: Pid, has_failed: bool, pass_mail: &mut dyn FnMut(Pid)) {
-        let mut state = self.0.state.lock();
-        let is_kept = match state.keep {
-            Keep::Always => true,
-            Keep::AfterFailure => has_failed,
-            Keep::Never => false,
-        };
-        let (Some(ending), Some(template)) = (&state.started, state.template) else {
+    /// Records that the `init` of the child has returned.
+    pub fn note_started(&self) {
+        let mut state = self.0.lock();
+        state.is_starting = false;
+        if let Some(started) = &state.started
+            && state.next.is_none()
+        {
+            started.mailbox().set_kept(self);
+        }
+    }
+
+    fn hand_over(&self, pid: Pid, reason: Option<&ExitReason>, inbox: &mut dyn Any) {
+        let mut state = self.0.lock();
+        let Some(ending) = state.started.clone() else {
             return;
         };
-        if !is_kept || ending.pid() != pid {
+        if ending.pid() != pid || state.last_end.is_some() {
+            return;
+        }
+        state.last_end = Some(LastEnd::default());
+        if !state.keep.applies_to(reason) {
             return;
         }
 
-        // No message may be displaced under the lock, because its destructor could send another.
         let node = ending.node();
-        let next = (template.create)(node, &template.options.overflow(Overflow::Refuse));
+        let keeping = ending.keeping();
+        let options = SpawnOptions {
+            link: ending.parent(),
+            process_type: ending.origin().process_type(),
+            ..ending.mailbox().limits()
+        };
+        let next = (keeping.create)(node, &options);
+        next.mailbox().set_kept(self);
         next.mailbox().suspend();
         node.process_started(Arc::clone(&next));
-        pass_mail(next.pid());
-        next.mailbox().set_overflow(template.options.overflow);
+        let fault = (keeping.pass_mail)(&*ending, inbox, &*next);
+        node.pass_names(&*ending, &*next);
 
-        node.pass_names(&**ending, &*next);
+        let has_taken_item = ending.mailbox().header.last_kind.get().is_some();
+        let is_ended_by_others = reason.is_none();
+        state.wait = ending
+            .parent()
+            .and_then(|supervisor| next.note_wait_for(supervisor));
+        state.last_end = Some(LastEnd {
+            has_served: has_taken_item || (is_ended_by_others && !state.is_starting),
+            fault: if is_ended_by_others {
+                Fault::Own
+            } else {
+                fault
+            },
+        });
         state.next = Some(next);
+    }
+
+    /// Returns how the process that was started last has ended, if it has handed its mailbox over.
+    #[must_use]
+    pub fn last_end(&self) -> LastEnd {
+        self.0.lock().last_end.unwrap_or_default()
+    }
+
+    /// Fails the calls that wait for a start of the child, and further ones until it starts or its
+    /// `init` returns. Returns `false` if the child runs.
+    pub fn refuse_calls(&self) -> bool {
+        let state = self.0.lock();
+        let starting = state.started.as_ref().filter(|_| state.is_starting);
+        let Some(receiver) = state.next.as_ref().or(starting) else {
+            return false;
+        };
+        let calls = (receiver.keeping().refuse_calls)(&**receiver);
+        // The destructor of an argument could send to the child.
+        drop(state);
+        calls();
+        true
     }
 
     /// Asks the process to stop after the messages that wait now. Returns `false` if there is none.
@@ -154,90 +255,99 @@ impl KeptMailbox {
     /// it has already ended.
     #[must_use]
     pub fn ended(&self) -> Option<(Pid, Ended)> {
-        let started = self.0.state.lock().started.clone()?;
+        let started = self.0.lock().started.clone()?;
         Some((started.pid(), Ended::of_process(&*started)))
     }
 
     /// Returns the process that has the messages, if it has not started yet.
     #[must_use]
     pub fn unstarted(&self) -> Option<Pid> {
-        self.0.state.lock().next.as_ref().map(|next| next.pid())
+        self.0.lock().next.as_ref().map(|next| next.pid())
     }
 
     /// Returns `true` if messages wait for a start of the child.
     #[must_use]
     pub fn is_start_needed(&self) -> bool {
-        let state = self.0.state.lock();
+        let state = self.0.lock();
         let next = state.next.as_ref();
         next.is_some_and(|next| next.mailbox().len() > 0)
     }
 
     /// Keeps nothing from now on. If no process runs, this frees the names, fails the calls, and
     /// logs the casts.
-    pub fn close(&self) {
-        let mut state = self.0.state.lock();
+    pub fn close(&self, child: &str) {
+        let mut state = self.0.lock();
         state.started = None;
+        let _wait = state.wait.take();
         let next = state.next.take();
-        let template = state.template;
         drop(state);
 
-        if let Some(next) = next
-            && let Some(template) = template
-        {
-            self.discard(&next, template);
+        if let Some(next) = next {
+            discard(&next, Some(child));
         }
     }
 
-    fn set_template(&self, template: Template) -> Option<Pid> {
-        let mut state = self.0.state.lock();
-        state.template = Some(template);
-        state.next.as_ref().map(|next| next.pid())
-    }
-
     fn ask_to_stop(&self, post: fn(&dyn AnyProcess, Info) -> bool) -> bool {
-        let Some(started) = self.0.state.lock().started.clone() else {
+        let Some(started) = self.0.lock().started.clone() else {
             return false;
         };
         post(&*started, Info::Stop(ExitReason::Shutdown));
         true
     }
+}
 
-    /// Ends a process that was never started.
-    fn discard(&self, process: &Arc<dyn AnyProcess>, template: Template) {
-        let node = process.node();
-        process.mailbox().seal();
-        let dropped = (template.count_casts)(Arc::clone(process));
-        if dropped > 0 {
-            let child = &*self.0.child;
-            report!(
-                warn,
-                node,
-                EventKind::CastsUnhandled,
-                child,
-                dropped,
-                "child is not restarted, and has casts in its mailbox: dropping them"
-            );
-        }
-
-        let reason = ExitReason::Shutdown;
-        let mut scope = Scope::Process(Arc::clone(process));
-        // A panic of a destructor has been logged, and no exit reason depends on it.
-        let (_panic, unanswered) = scope.run(|| catch(|| process.close()));
-        node.free_names(process.pid(), process.relations());
-        if let Some(calls) = unanswered {
-            fail_after_end(process, calls, &reason);
-        }
-        node.process_ended(&**process, &reason, None);
+impl ParkedMailbox {
+    /// Returns the mailbox, which must be closed like any other.
+    #[must_use]
+    pub fn unpark(self) -> KeptMailbox {
+        KeptMailbox::of(&self.0)
     }
+}
+
+/// Ends a process that was never started.
+fn discard(process: &Arc<dyn AnyProcess>, child: Option<&str>) {
+    let node = process.node();
+    process.mailbox().seal();
+    let dropped = (process.keeping().count_casts)(&**process);
+    if dropped > 0 {
+        report!(
+            warn,
+            node,
+            EventKind::CastsUnhandled,
+            child?,
+            dropped,
+            "child is not restarted, and has casts in its mailbox: dropping them"
+        );
+    }
+
+    let fail_calls = (process.keeping().refuse_calls)(&**process);
+    let reason = ExitReason::Shutdown;
+    let mut scope = Scope::Process(Arc::clone(process));
+    // A panic of a destructor has been logged, and no exit reason depends on it.
+    let (_panic, unanswered) = scope.run(|| catch(|| process.close()));
+    node.free_names(process.pid(), process.relations());
+    fail_calls();
+    // These are reply handles that were forwarded in casts.
+    if let Some(calls) = unanswered {
+        fail_after_end(process, calls, &reason);
+    }
+    node.process_ended(&**process, &reason, None);
 }
 
 impl fmt::Debug for KeptMailbox {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("KeptMailbox").field(&self.0.child).finish()
+        f.write_str("KeptMailbox")
     }
 }
 
 impl<M: Send + 'static> Process<M> {
+    /// Returns `true` if a supervisor may keep the mailbox of this process.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_supervised(&self) -> bool {
+        self.as_any().is_supervised()
+    }
+
     /// Returns the process that has taken over the mailbox of this one, if that was kept.
     #[doc(hidden)]
     #[cold]
@@ -251,14 +361,48 @@ impl<M: Send + 'static> Process<M> {
 }
 
 impl dyn AnyProcess {
+    #[inline]
+    fn is_supervised(&self) -> bool {
+        self.origin().process_type().keeping.is_some()
+    }
+
+    fn keeping(&self) -> &'static Keeping {
+        let keeping = self.origin().process_type().keeping.as_ref();
+        keeping.expect("it is a supervised child")
+    }
+
+    /// Returns `true` if a next process gets the messages, should this one stop with `reason`.
+    pub(super) fn is_kept_after(&self, reason: &ExitReason) -> bool {
+        let keep = match self.mailbox().kept() {
+            Some(kept) => {
+                let state = kept.0.lock();
+                state.started.as_ref().map_or(Keep::Never, |_| state.keep)
+            }
+            None if self.is_supervised() => self.keeping().keep,
+            None => Keep::Never,
+        };
+        keep.applies_to(Some(reason))
+    }
+
     pub(crate) fn successor(&self) -> Option<Arc<Self>> {
         let kept = self.mailbox().kept()?;
-        let state = kept.0.state.lock();
+        let state = kept.0.lock();
         let receiver = state.next.as_ref().or(state.started.as_ref())?;
         if receiver.pid() == self.pid() {
             return None;
         }
         Some(Arc::clone(receiver))
+    }
+}
+
+/// If `pid` is a supervised child, creates its successor, and gives that the messages
+/// and the local names. `inbox` is the [`Inbox`](super::Inbox) of the process, which is ending.
+#[doc(hidden)]
+pub fn hand_over(node: &LocalNode, pid: Pid, reason: Option<&ExitReason>, inbox: &mut dyn Any) {
+    if let Some(process) = node.process(pid)
+        && process.is_supervised()
+    {
+        KeptMailbox::of(&process).hand_over(pid, reason, inbox);
     }
 }
 
@@ -282,23 +426,4 @@ impl LocalNode {
         }
         Process::new(self, options, None)
     }
-}
-
-fn count_casts<M: Send + 'static>(process: Arc<dyn AnyProcess>) -> usize {
-    let process_type = process.origin().process_type();
-    let Ok(process) = Arc::downcast::<Process<M>>(process) else {
-        unreachable!("the processes of a child have one type")
-    };
-    let mut casts = 0;
-    process.mailbox().peek(usize::MAX, |item| {
-        let is_cast = match item {
-            Incoming::Message(message) => process_type.kind_of(message) == MessageKind::Cast,
-            Incoming::Encoded(inbound) => {
-                !inbound.is_call() && inbound.protocol() != Encoded::WAKE_UP_PROTOCOL
-            }
-            Incoming::Info(_) => false,
-        };
-        casts += usize::from(is_cast);
-    });
-    casts
 }

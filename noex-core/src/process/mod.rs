@@ -22,6 +22,7 @@ mod overdue;
 mod scope;
 mod spawn;
 mod launch;
+mod keeping;
 mod kept_mailbox;
 mod time_slice;
 mod turns;
@@ -34,7 +35,8 @@ pub use failed_exit::{
     current_failure, note_failed_init, note_logged_failure, note_stop, report_unread_exit,
 };
 pub use handle::Process;
-pub use kept_mailbox::{Keep, KeptMailbox};
+pub use keeping::KeptMessage;
+pub use kept_mailbox::{Fault, Keep, KeptMailbox, LastEnd, ParkedMailbox, hand_over};
 #[doc(hidden)]
 pub use launch::Launch;
 pub use receiver::{Inbox, Receiver};
@@ -54,6 +56,7 @@ pub(crate) use contained::{Clear, drop_silently};
 pub(crate) use exit_notes::{ExitNotes, Failure};
 pub(crate) use failed_exit::{FailedExit, silence};
 pub(crate) use finish::fail_after_end;
+pub(crate) use keeping::Keeping;
 pub(crate) use overdue::StopLimit;
 pub(crate) use owned_children::OwnedChild;
 pub(crate) use panic::install_hook;
@@ -61,7 +64,7 @@ pub use panic::{catch, catch_future, note_panic};
 pub(crate) use relations::{ExitEffect, Relations};
 pub(crate) use scope::{
     Scope, Unanswered, bind_thread, current_node, current_process, current_process_addr, discard,
-    fail_unanswered, is_current_node, is_mailbox_of_current_child, is_mailbox_of_current_process,
-    set_unanswered_error, with_current_node,
+    fail_unanswered, is_current_node, is_current_process_or_its_child, is_mailbox_of_current_child,
+    is_mailbox_of_current_process, set_unanswered_error, with_current_node,
 };
 pub(crate) use waker::shield;

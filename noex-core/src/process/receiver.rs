@@ -314,6 +314,10 @@ impl<M: Send + 'static> Inbox<M> {
         process.mailbox().as_any().seal() + self.batch.len()
     }
 
+    pub(super) const fn batch(&mut self) -> &mut Batch<M> {
+        &mut self.batch
+    }
+
     /// Like [`take_all`](Self::take_all), and passes the items to `take`.
     #[doc(hidden)]
     pub fn take_each(&mut self, process: &Process<M>, mut take: impl FnMut(Incoming<M>)) {
@@ -334,6 +338,29 @@ impl<M: Send + 'static> Inbox<M> {
 
     /// Like [`poll_queue`](Self::poll_queue), but first handles control requests, such as one to
     /// exit or to suspend the process, and logs the item if the process is traced.
+    /// Takes in all queued items, so that [`peek`](Self::peek) shows them, and makes the next one
+    /// wake the task of `cx`. Returns `true` if an urgent request or an exit comes before them.
+    #[doc(hidden)]
+    pub fn gather(&mut self, process: &Process<M>, cx: &Context<'_>) -> bool {
+        let mailbox = process.mailbox();
+        while mailbox.poll_more(&mut self.batch, cx).is_ready() {}
+        mailbox.header().control_flags() & (EXIT | URGENT) != 0
+    }
+
+    /// Makes the item that [`peek`](Self::peek) shows at `index` the next one.
+    #[doc(hidden)]
+    pub fn prefer(&mut self, index: usize) {
+        if let Some(item) = self.batch.remove(index) {
+            self.batch.push_front(item);
+        }
+    }
+
+    /// Puts an item before all others, for a process that only takes its items to pass them on.
+    #[doc(hidden)]
+    pub fn leave_first(&mut self, item: Incoming<M>) {
+        self.batch.push_front(item);
+    }
+
     #[cold]
     #[inline(never)]
     fn poll_watched(

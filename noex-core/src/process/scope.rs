@@ -258,6 +258,12 @@ pub(crate) fn is_mailbox_of_current_process(header_addr: usize) -> bool {
     own_addr == Some(header_addr)
 }
 
+/// Returns `true` if the running code belongs to `pid`, or to one of its tasks or linked children.
+pub(crate) fn is_current_process_or_its_child(pid: Pid) -> bool {
+    let is_related = |process: &dyn AnyProcess| Some(process.header().is_or_is_child_of(pid));
+    with_current_process(is_related) == Some(true)
+}
+
 /// Like [`is_mailbox_of_current_process`], if that process has a parent.
 pub(crate) fn is_mailbox_of_current_child(header_addr: usize) -> bool {
     is_mailbox_of_current_process(header_addr)

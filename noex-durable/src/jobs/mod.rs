@@ -22,7 +22,7 @@ pub use functions::{
     job_function_of, job_host_name, job_kind, job_queue_name, key_text,
 };
 pub use reports::{Ends, Failing, GivenUp, JobActivity, JobOutcome, Summary, error_group};
-pub use shell::{JobQueue, Jobs, Residences, Urgency, VACATE_TIME, Vacate, wait_for_attempts};
+pub use shell::{JobQueue, Jobs, Residences, Urgency, VACATE_TIME, Vacate, attempts_ended};
 
 pub(crate) use functions::{QueueAddress, Setting};
 pub(crate) use orders::remove_tickets;

@@ -2,9 +2,11 @@
 
 use std::sync::{Arc, Weak};
 
+use noex_core::call::{Moment, OwedReplies};
 use noex_core::sorted::SortedMap;
 use noex_core::{LocalNode, Pid};
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use crate::context::pending_work::PendingWork;
 
@@ -30,9 +32,31 @@ impl OwnWork {
 }
 
 /// Asks a durable entity to stop now, if its idle timeout would stop it without a further message.
-#[derive(Debug)]
-#[expect(clippy::exhaustive_structs, reason = "noex-placement posts it")]
-pub struct IdleEarly;
+/// Entities that get copies of one request share a scan of the open calls.
+#[derive(Debug, Clone, Copy)]
+pub struct IdleEarly {
+    at: Instant,
+    moment: Moment,
+}
+
+impl IdleEarly {
+    /// Returns a request for the entities that are idle now.
+    #[must_use]
+    pub fn now() -> Self {
+        Self {
+            at: Instant::now(),
+            moment: Moment::now(),
+        }
+    }
+
+    /// Returns `true` if `server` has an idle timeout, has handled no message since the request was
+    /// made, and has no work or reply that a stop would end.
+    pub(crate) fn applies_to(self, node: &LocalNode, server: Pid, work: &PendingWork) -> bool {
+        work.idle_since().is_some_and(|since| since <= self.at)
+            && work.own_work(node) == OwnWork::None
+            && OwedReplies::of(node, server, self.moment).count(node) == 0
+    }
+}
 
 /// The running durable servers of a node that have ever started a plain timer or a task.
 #[derive(Debug, Default)]

@@ -413,6 +413,20 @@ impl Mail {
         }
     }
 
+    /// Returns `true` for a call of one of `blockers`.
+    #[must_use]
+    pub fn is_call_of(&self, node: &LocalNode, blockers: &noex_core::call::Blockers) -> bool {
+        if let Form::Local(local) = &self.form
+            && let Some(guard) = local.unencoded.guard()
+        {
+            return blockers.has_made(guard);
+        }
+        self.is_call()
+            && self
+                .sender()
+                .is_some_and(|pid| blockers.contains(node, pid))
+    }
+
     /// Returns the sender, if it was a process.
     #[must_use]
     pub const fn sender(&self) -> Option<Pid> {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use noex_core::mailbox::{Incoming, Info};
 use noex_core::process::{
-    Inbox, KeptMailbox, current_failure, current_pid, current_server, drop_contained,
+    Inbox, KeptMailbox, current_failure, current_pid, current_server, drop_contained, hand_over,
     report_unread_exit,
 };
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report};
@@ -236,8 +236,8 @@ impl<'a> Ending<'a> {
                 pid?,
                 server?,
                 dropped,
-                "server ended with casts in its mailbox: dropping them; if it has moved with a \
-                 distributed child above it, `keep_global_names` would keep them"
+                "server ended with casts in its mailbox: dropping them, because it has stopped with \
+                 its parent"
             );
         }
     }
@@ -291,6 +291,7 @@ pub(crate) trait AnyServer {
     fn has_progressed(&self) -> bool;
     fn activity(&self) -> Activity;
     fn take_seat(&self) -> Option<Seat>;
+    fn pid(&self) -> Pid;
     fn inbox(&mut self) -> &mut dyn Any;
     /// Seals the mailbox, and moves all of its items to `items`.
     fn take_all(&mut self, items: &mut Vec<Item>);
@@ -317,6 +318,10 @@ impl<S: GenServer> AnyServer for Stateless<'_, S> {
 
     fn take_seat(&self) -> Option<Seat> {
         self.cx.take_seat()
+    }
+
+    fn pid(&self) -> Pid {
+        self.cx.pid()
     }
 
     fn inbox(&mut self) -> &mut dyn Any {
@@ -391,23 +396,23 @@ impl Seat {
     /// Gives the seat to a new process, before that has a name.
     pub(crate) fn occupy<S: GenServer>(self, cx: &Context<S>) {
         self.pass_mail_to(cx.node(), cx.pid());
-        cx.pending_work().set_seat(self);
+        if self.is_needed() {
+            cx.pending_work().set_seat(self);
+        }
     }
 
     pub(crate) fn kept(&self) -> Option<KeptMailbox> {
         self.lock().kept.clone()
     }
 
-    fn leave_kept(&self, ending: &mut Ending<'_>) {
-        let pid = self.lock().pid.expect("the seat is occupied");
-        if let Some(kept) = self.kept() {
-            kept.hand_over(pid, ending.reason, ending.server.inbox());
-        }
-    }
-
     /// Returns `true` if a clone of the seat gets the messages that its process leaves behind.
     fn has_owner(&self) -> bool {
         Arc::strong_count(&self.0) > 1
+    }
+
+    /// Returns `false` if the seat has only led the process to its kept mailbox.
+    fn is_needed(&self) -> bool {
+        self.has_owner() || self.lock().state.is_some()
     }
 
     fn pass_mail_to(&self, node: &LocalNode, pid: Pid) {
@@ -436,10 +441,9 @@ impl ExitHook for () {
     const HAS_OWNER: bool = false;
 
     fn ended(&mut self, ending: &mut Ending<'_>) {
+        let pid = ending.server.pid();
+        hand_over(ending.node, pid, ending.reason, ending.server.inbox());
         let seat = ending.server.take_seat();
-        if let Some(seat) = &seat {
-            seat.leave_kept(ending);
-        }
 
         // Without an owner of the seat, the calls fail with the exit reason.
         if let Some(seat) = seat

@@ -6,4 +6,3 @@ pub(crate) mod stop;
 #[doc(hidden)]
 pub mod ending;
 pub(crate) mod default_terminate;
-mod kept_mailbox;

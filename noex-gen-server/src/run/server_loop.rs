@@ -209,7 +209,9 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
 
     /// Returns `true` if nothing but the mailbox needs attention at the end, as for most servers.
     fn has_only_mail(&self) -> bool {
-        (const { !O::HAS_OWNER && !is_durable::<S>() }) && !self.cx.has_created_work()
+        (const { !O::HAS_OWNER && !is_durable::<S>() })
+            && !self.cx.has_created_work()
+            && !self.cx.process().is_supervised()
     }
 
     fn end(&mut self, cause: Cause, reason: Option<&ExitReason>, state: Option<State>) {

@@ -41,9 +41,8 @@ impl<S: GenServer> Context<S> {
     /// method.
     ///
     /// Casts from an earlier task can still be in the mailbox when the next task starts. If the
-    /// server is an entity, or if its supervisor keeps mailboxes across restarts, those casts can
-    /// even arrive after the server has restarted. To recognize stale casts, have each task include
-    /// its pid in its casts.
+    /// server is an entity or has a supervisor, those casts can even arrive after the server has
+    /// restarted. To recognize stale casts, have each task include its pid in its casts.
     ///
     /// # Examples
     /// The task waits for the bank and then replies, while the server stays responsive:

@@ -21,8 +21,8 @@ impl<S: GenServer> Context<S> {
     ///
     /// You can therefore build a loop by starting the next task from the cast's handler. The loop
     /// is never duplicated when the server restarts or moves to another node. In contrast, a cast
-    /// to [`this`](Self::this) can arrive after a restart if the server is an entity, or if its
-    /// supervisor keeps mailboxes across restarts.
+    /// to [`this`](Self::this) can arrive after a restart if the server is an entity or has a
+    /// supervisor.
     ///
     /// A task that is cancelled with [`exit`](Self::exit) delivers nothing, even if it has already
     /// produced its result.

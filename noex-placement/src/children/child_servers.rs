@@ -27,7 +27,8 @@ use super::route_children;
 use super::table::courier_of;
 use crate::dynamic::{Update, item_of, states_of};
 use crate::host::{
-    AnyState, Change, Decoded, Done, End, Fate, Leaving, Packed, Posted, Prepared, Remaining, Servers,
+    AnyState, Change, Decoded, Done, End, Fate, Leaving, Packed, Posted, Prepared, Remaining,
+    Servers,
 };
 use crate::plan::{self, ItemId};
 
@@ -339,7 +340,10 @@ impl Servers for Children {
     }
 
     fn has_mail(&self, item: &str) -> bool {
-        let local = self.children.get(item).and_then(|child| child.local.as_ref());
+        let local = self
+            .children
+            .get(item)
+            .and_then(|child| child.local.as_ref());
         local.is_some_and(|local| local.has_mail())
     }
 

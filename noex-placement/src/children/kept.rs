@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use serde::Deserialize;
 use tokio::time::sleep;
 
+use super::local_child::has_content;
 use super::table::{courier_of, kept_on};
 use crate::courier::{Answer, Contact, Control, Courier, Key, KeyMessage, Request, SLOTS, ask};
 
@@ -121,7 +122,11 @@ impl Kept {
     }
 
     pub(super) fn abandon(&self, node: &LocalNode) {
-        let count = std::mem::take(&mut *self.parcels.lock()).len();
+        let parcels = std::mem::take(&mut *self.parcels.lock());
+        let count = parcels
+            .values()
+            .filter(|parcel| has_content(parcel))
+            .count();
         report_dropped(node, count);
         if count > 0 && self.is_cut_short.load(Ordering::Relaxed) {
             node.count_overdue_kills(1);

@@ -143,6 +143,8 @@ impl Children {
             Output::ShutDown(pid) => self.shut_down(item, pid),
             Output::ShutDownInit => {
                 if let Some(pid) = child.last_process() {
+                    // A request to stop would wait for the end of `init`.
+                    let _is_local = node.exit(self.host, pid, ExitReason::Shutdown);
                     self.shut_down(item, pid);
                 }
             }

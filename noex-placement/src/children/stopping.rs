@@ -19,7 +19,7 @@ use super::child_servers::Children;
 use super::kept::report_dropped;
 use super::residents::has_other_host;
 use super::table::kept_on;
-use crate::host::{Done, Servers};
+use crate::host::{Done, Remaining, Servers};
 use crate::named_children::NamedChildren;
 use crate::plan::ItemId;
 
@@ -112,6 +112,25 @@ impl Children {
                 self.node.end_process(pid, ExitReason::Killed);
             }
         }
+    }
+
+    /// Returns the servers that may work off their mailboxes before the host ends.
+    pub(super) fn remaining_children(&self) -> Remaining {
+        let mut remaining = Remaining::default();
+        for child in self.children.values() {
+            let has_own_limit =
+                matches!(child.spec.shutdown(), Shutdown::After(_) | Shutdown::Kill);
+            if let Some(local) = &child.local
+                && !has_own_limit
+                && self.workers.is_none()
+            {
+                remaining.pids.extend(child.last_process());
+                remaining.pids.extend(local.subtree.processes(&self.node));
+                remaining.expects_more |=
+                    !child.machine.is_running() && local.failed_starts == 0 && local.has_mail();
+            }
+        }
+        remaining
     }
 
     /// Stops all running children, because the host ends.

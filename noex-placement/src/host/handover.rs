@@ -153,7 +153,11 @@ impl DistributedSupervisor {
         }
     }
 
-    pub(super) fn release(&mut self, item: ItemId) {
+    pub(super) fn release(&mut self, item: ItemId, attempts: u32, cx: &Context<Self>) {
+        // If the whole cluster stops, only this host can still handle these messages.
+        if self.servers.has_mail(&item) && !cx.node().is_draining() {
+            return self.take_back(item, attempts, cx);
+        }
         self.servers.left(&item, Fate::Released);
         self.registry.release_item(item);
     }

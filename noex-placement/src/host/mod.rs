@@ -24,6 +24,7 @@ mod hosts;
 mod handover;
 mod transfers;
 mod stopping;
+mod backlogs;
 mod late_starts;
 mod shares;
 mod store_checks;
@@ -42,7 +43,7 @@ pub use transfers::StateChunk;
 pub(crate) use server::{Posted, local_name, start_host};
 pub(crate) use servers::{
     AnyState, Cause, Change, Decoded, Done, End, Fate, ItemEnded, Leaving, Packed, Prepared,
-    Servers,
+    Remaining, Servers,
 };
 pub(crate) use shares::hosts_named;
 pub(crate) use stopping::WorkerHosts;

@@ -24,7 +24,7 @@ use super::handover::ANNOUNCE_TIMEOUT;
 use super::hosts::Hosts;
 use super::late_starts::unless_stopping;
 use super::message::{Content, HostMessage};
-use super::servers::{AnyState, Change, End, ItemEnded, Leaving, Servers};
+use super::servers::{AnyState, Change, End, ItemEnded, Leaving, Remaining, Servers};
 use super::shares::share_group;
 use super::store_checks::{CheckStore, store_of_servers};
 use super::transfers::{Progress, Transfers};
@@ -66,8 +66,11 @@ const LOCAL_NAMES: &str = "noex.distributed/";
 /// remaining messages are transferred to the new node.
 ///
 /// - A movable child gets 0.1 s, and then finishes its current handler.
-/// - Any other child gets half of its [`Shutdown`](noex_supervisor::Shutdown) timeout, but at most
-///   5 s. The child is killed if it is still running when the full timeout expires.
+/// - Any other child gets 2.5 s. If it has a [`Shutdown`](noex_supervisor::Shutdown) timeout, it
+///   gets half of that, but at most 5 s.
+///
+/// If the node stops and no other host remains, the child handles all of its queued messages. A
+/// stopping node only kills a child when the node's deadline or the child's own timeout requires it.
 ///
 /// To add and remove children at runtime, use [`dynamic`](Self::dynamic).
 ///
@@ -161,6 +164,8 @@ pub(crate) enum Posted {
     Vacate(Leaving),
     /// The node must stop soon.
     Hurry,
+    /// The node stops, and asks which servers no other host has taken.
+    Remaining(oneshot::Sender<Remaining>),
     /// The share of this node was set.
     OwnShare,
     /// The share of another host may have changed.
@@ -263,7 +268,7 @@ impl DistributedSupervisor {
                 Output::AnnounceHandover(items) => self.announce_handover(items, cx),
                 Output::Offer(offer) => self.send_state(offer, cx),
                 Output::TakeBack { item, attempts } => self.take_back(item, attempts, cx),
-                Output::Release(item) => self.release(item),
+                Output::Release { item, attempts } => self.release(item, attempts, cx),
                 Output::Pull { items, from } => {
                     self.pass_move(from, Direction::Outgoing, Content::Pull(items), cx);
                 }
@@ -342,6 +347,9 @@ impl DistributedSupervisor {
                 Posted::Count(reply) => {
                     let _caller_has_gone = reply.send(self.holding());
                 }
+                Posted::Remaining(reply) => {
+                    let _caller_has_gone = reply.send(self.servers.remaining());
+                }
                 Posted::Hurry => self.servers.hurry(),
                 Posted::Probed(asker, lease) => self.send(asker, Content::Wrote(lease), cx),
                 Posted::StoreKnown(other) => self.release_moves(other, cx),
@@ -360,7 +368,7 @@ impl GenServer for DistributedSupervisor {
     type Call = DistributedSupervisorCall;
     type Cast = HostMessage;
 
-    const __OWNED_STOP_TIMEOUT: Duration = Duration::MAX;
+    const __OWNED_STOP_TIMEOUT: Option<Duration> = Some(Duration::MAX);
 
     async fn init(
         args: DistributedSupervisorArgs,

@@ -33,6 +33,14 @@ pub(crate) type AnyState = Box<dyn Any + Send>;
 /// Its receiver is closed when all servers of a node that stops have run empty.
 pub(crate) type Leaving = mpsc::Sender<Infallible>;
 
+/// What is still on a host after the handover of its node.
+#[derive(Debug, Default)]
+pub(crate) struct Remaining {
+    pub(crate) pids: Vec<Pid>,
+    /// Whether a server with messages is about to arrive, or to start again.
+    pub(crate) expects_more: bool,
+}
+
 /// Runs the items that a host owns: the children of a distributed supervisor, or the slots of an
 /// entity type. An implementation must post one `Posted::Ended` to the host for each item that it
 /// starts.
@@ -107,6 +115,13 @@ pub(crate) trait Servers: Debug + Send {
 
     /// Asks the server of an item to run empty. It posts `Input::Vacated` if it does.
     fn vacate(&mut self, _item: &ItemId, _urgency: Urgency, _leaving: Option<Leaving>) {}
+
+    /// Returns `true` if an item that has stopped for a move has left messages with its server.
+    fn has_mail(&self, _item: &str) -> bool {
+        false
+    }
+
+    fn remaining(&self) -> Remaining;
 
     /// Kills what keeps items from moving, because the node must stop soon.
     fn hurry(&mut self) {}

@@ -7,19 +7,26 @@ use std::time::Duration;
 use noex_core::sorted::SortedMap;
 use noex_core::stop_budget::{StopMark, TURN_MAX, turns_timeout};
 use noex_core::{CallError, LocalNode, report};
-use noex_durable::{Residences, wait_for_attempts};
+use noex_durable::{Residences, Store, attempts_ended};
 use noex_gen_server::GenServer;
 use noex_registry::HostName;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
+use super::backlogs::wait_for_backlogs;
 use super::server::Posted;
 use super::{DistributedSupervisor, DistributedSupervisorCall};
 use crate::plan::Input;
 
 /// How many hosts begin to hand over their items together.
 const HOSTS_PER_TURN: usize = 3;
+
+/// How often a running step counts as progress, in a stop without a deadline.
+const STEP_PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// For how long it does. The `timeout` of a job ends a step that hangs, but can be days.
+const STEP_PROGRESS_TIME_MAX: Duration = Duration::from_mins(10);
 
 /// Hands over the children of all distributed supervisors of `node` to other nodes. Returns when
 /// this is done, or after `limit`. Children that no other node can run stay on `node`.
@@ -51,11 +58,31 @@ pub async fn hand_over_by(node: &LocalNode) -> bool {
     handover.await
 }
 
-/// Waits for the work that the handover has left on `node`: the running steps of jobs. The caller
-/// limits the time.
+/// Waits for the work that the handover has left on `node`: the running steps of jobs, and the
+/// mailboxes of the entities and children that no other host has taken. The caller limits the time.
 #[doc(hidden)]
 pub async fn wait_for_steps(node: &LocalNode) {
-    wait_for_attempts(node).await;
+    tokio::join!(wait_for_attempts(node), wait_for_backlogs(node));
+    wait_for_residences(node).await;
+}
+
+async fn wait_for_attempts(node: &LocalNode) {
+    let began = Instant::now();
+    while timeout(STEP_PROGRESS_INTERVAL, attempts_ended(node))
+        .await
+        .is_err()
+    {
+        // The time limit of an attempt does not run while it waits for the store.
+        let is_stalled =
+            Store::of(node).is_ok_and(|store| store.is_stalled(STEP_PROGRESS_INTERVAL));
+        if !is_stalled && began.elapsed() < STEP_PROGRESS_TIME_MAX {
+            node.note_stop_progress();
+        }
+    }
+}
+
+/// Waits until the attempts that workers have left behind have ended, and that is stored.
+async fn wait_for_residences(node: &LocalNode) {
     let hosts = node.extension_or_default::<WorkerHosts>().0.lock().clone();
     for residences in hosts.values() {
         residences.ended().await;
@@ -80,9 +107,7 @@ pub async fn finish_steps(node: &LocalNode) {
     }
     drop(leaving);
     left.recv().await;
-    for residences in hosts.values() {
-        residences.ended().await;
-    }
+    wait_for_residences(node).await;
 }
 
 /// Lets the hosts of entities begin a few at a time, except for the last ones. Each move is work for all

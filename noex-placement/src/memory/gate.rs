@@ -8,7 +8,7 @@ use noex_core::id::EncodedKey;
 use noex_core::sorted::SortedMap;
 use noex_core::{LocalNode, Pid, task};
 use noex_durable::{Claim, Store};
-use noex_gen_server::durable::OwnWork;
+use noex_gen_server::durable::{IdleEarly, OwnWork};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
@@ -41,7 +41,7 @@ pub(crate) trait EntityType: Sync {
 
     /// Asks an entity without any work to bring its idle stop forward. Returns `false` if there is
     /// none.
-    fn stop_early(&'static self, node: &LocalNode) -> bool;
+    fn stop_early(&'static self, node: &LocalNode, request: IdleEarly) -> bool;
 
     /// Returns `true` if no entity with this work is expected to become idle.
     fn is_exhausted(&'static self, node: &LocalNode, scope: OwnWork) -> bool;

@@ -12,7 +12,7 @@ use noex_core::sorted::{SortedMap, sort_by_key};
 use noex_core::{EventKind, LocalNode, Pid, report, task};
 use noex_durable::backend::{Key, StoredTime};
 use noex_durable::{DueWork, Store, WorkStatus};
-use noex_gen_server::durable::OwnWork;
+use noex_gen_server::durable::{IdleEarly, OwnWork};
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -299,12 +299,13 @@ impl Watch {
         capacity.measured(self.used, self.gauge.total(), &census, self.demand, now);
 
         let stops = capacity.stops(&census, 0).min(STOPS_MAX);
+        let request = IdleEarly::now();
         let mut stopped = 0;
         while stopped < stops
             && self
                 .order_for_stop(&types)
                 .iter()
-                .any(|entity| entity.stop_early(&self.node))
+                .any(|entity| entity.stop_early(&self.node, request))
         {
             stopped += 1;
         }

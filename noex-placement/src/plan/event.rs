@@ -199,8 +199,8 @@ pub(crate) enum Output {
     Offer(OwnOffer),
     /// Stop offering an item, after `attempts` offers, and keep it on this host.
     TakeBack { item: ItemId, attempts: u32 },
-    /// Release an item that no other host can run.
-    Release(ItemId),
+    /// Release an item that no other host can run, or take it back if it has messages.
+    Release { item: ItemId, attempts: u32 },
     /// Ask the host `from` to hand over some of these items.
     Pull { items: Vec<ItemId>, from: Creation },
     /// Report that the handover is complete: this host has given away every item that another host

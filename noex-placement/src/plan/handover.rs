@@ -165,7 +165,7 @@ impl Placement {
         match self.successors().emptiest_host(&item, &loads, Some(to)) {
             Some(next) => self.offer(item, next, attempt + 1, now),
             None => {
-                self.items.release(item, &mut self.outputs);
+                self.items.release(item, attempt, &mut self.outputs);
                 self.check_handed_over(now);
             }
         }

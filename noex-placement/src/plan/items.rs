@@ -178,10 +178,10 @@ impl Items {
     }
 
     /// Gives up an offered item that no other host can run.
-    pub(super) fn release(&mut self, id: ItemId, outputs: &mut Outputs) {
+    pub(super) fn release(&mut self, id: ItemId, attempts: u32, outputs: &mut Outputs) {
         self.schedule.remove(&id);
         self.set_state(&id, State::Elsewhere);
-        outputs.push_back(Output::Release(id));
+        outputs.push_back(Output::Release { item: id, attempts });
     }
 
     /// Keeps an offered item. Its state changes when the result of the claim arrives.

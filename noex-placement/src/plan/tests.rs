@@ -220,7 +220,7 @@ fn text(output: Output) -> String {
             format!("{forced}offer {attempt} of {item} to {}", to.bits())
         }
         Output::TakeBack { item, attempts } => format!("take back {item} after {attempts}"),
-        Output::Release(item) => format!("release {item}"),
+        Output::Release { item, .. } => format!("release {item}"),
         Output::Pull { items, from } => format!("pull {} of {}", items.len(), from.bits()),
         Output::HandedOver => "handed over".to_owned(),
     }

@@ -10,3 +10,4 @@ pub use streak::{Failure, STREAK_MEMORY};
 pub use table::{DownChild, Outages, down_children, last_error};
 
 pub(crate) use slow_starts::SLOW_START;
+pub(crate) use streak::{GOOD_RUN, USEFUL_RUN};

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 pub(crate) const GOOD_RUN: Duration = Duration::from_secs(5);
 
 /// A shorter run does not interrupt an outage.
-const USEFUL_RUN: Duration = Duration::from_secs(1);
+pub(crate) const USEFUL_RUN: Duration = Duration::from_secs(1);
 
 /// A child counts as down once its outage has lasted this long.
 const GRACE: Duration = Duration::from_secs(5);

@@ -363,11 +363,6 @@ impl ChildSpec {
         &self.id
     }
 
-    /// Returns `true` if the child is movable, but not durable.
-    pub(super) fn has_movable_state(&self) -> bool {
-        self.movable.is_some_and(|movable| movable.format.is_none())
-    }
-
     pub(super) const fn is_remote(&self) -> bool {
         self.remote.is_some()
     }

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use noex_core::Pid;
 use serde::{Deserialize, Serialize};
 
+use super::attempts::Attempts;
 use super::child_spec::{ChildId, ChildKind, ChildSpec};
-use crate::{Restart, RestartDelay};
+use crate::Restart;
 
 /// The state of a child.
 ///
@@ -88,16 +88,12 @@ pub(super) struct Child {
     /// The child's process. If the child is waiting for its next start, this is the process that
     /// ended.
     last_pid: Option<Pid>,
-    /// The number of delayed restarts in a row, which determines the next delay. It is reset by a
-    /// run that lasts at least [`RestartDelay::max`].
-    restarts: u32,
-    /// When the child was last started.
-    pub(super) started: Option<Instant>,
+    pub(super) attempts: Attempts,
     /// Whether the child has not run since it began to stand by.
     pub(super) is_taking_over: bool,
     /// Whether messages are kept for the child.
     pub(super) has_mailbox: bool,
-    /// Whether its next restart [does not count](super::lost_node) towards the limit.
+    /// Whether its next restart does not count towards [the limit](super::limits).
     pub(super) has_free_restart: bool,
     /// Whether it has not been started since the last [loss of a node](super::lost_node) that
     /// counted.
@@ -105,22 +101,6 @@ pub(super) struct Child {
 }
 
 impl Child {
-    /// Resets the delay of the next restart.
-    pub(super) const fn reset_delay(&mut self) {
-        self.restarts = 0;
-    }
-
-    /// Returns the delay for the upcoming restart, and doubles the delay for the restart after it.
-    pub(super) fn next_delay(&mut self, delay: RestartDelay, now: Instant) -> Duration {
-        let ran = self.started.take().map(|then| now.duration_since(then));
-        if ran.is_some_and(|ran| ran >= delay.max) {
-            self.restarts = 0;
-        }
-        let wait = delay.after(self.restarts);
-        self.restarts = self.restarts.saturating_add(1);
-        wait
-    }
-
     /// Returns `true` for a remote child that runs on the same node as `other`.
     pub(super) fn is_remote_beside(&self, other: Pid) -> bool {
         let is_beside = |pid: Pid| pid.creation() == other.creation();
@@ -160,8 +140,7 @@ impl Children {
             spec,
             state: ChildState::Stopped,
             last_pid: None,
-            restarts: 0,
-            started: None,
+            attempts: Attempts::default(),
             is_taking_over: false,
             has_mailbox: false,
             has_free_restart: false,

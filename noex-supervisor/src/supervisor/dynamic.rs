@@ -29,11 +29,10 @@ use crate::supervisor::{ChildCounts, ChildInfo, ChildSpec, StartChildError, Term
 /// When the supervisor exits, it stops all children concurrently, so the shutdown takes only as
 /// long as the slowest child needs to stop. In other respects, it works like a
 /// [`Supervisor`](crate::Supervisor): it handles no other messages while it starts or stops a
-/// child, and exits if children are restarted too often.
+/// child, and a restarted child keeps its mailbox.
 ///
-/// If a dynamic supervisor exceeds its restart limit, its parent restarts it without any children.
-/// To keep one broken child from taking down the others, give each child its own supervisor, and
-/// add that supervisor as a temporary child.
+/// A child that keeps failing restarts with a backoff of up to 5 s. The supervisor never gives up,
+/// unless you set a [limit](DynamicSupervisorBuilder::intensity).
 ///
 /// # Examples
 /// ```
@@ -74,8 +73,7 @@ impl Default for DynamicSupervisorArgs {
 }
 
 impl DynamicSupervisor {
-    /// Returns a builder for a supervisor. By default it accepts any number of children, and allows
-    /// 3 restarts in 5 s.
+    /// Returns a builder for a supervisor. By default it accepts any number of children.
     pub fn builder() -> DynamicSupervisorBuilder {
         DynamicSupervisorBuilder::default()
     }
@@ -86,7 +84,7 @@ impl GenServer for DynamicSupervisor {
     type Call = DynamicSupervisorCall;
     type Cast = ();
 
-    const __OWNED_STOP_TIMEOUT: Duration = Duration::MAX;
+    const __OWNED_STOP_TIMEOUT: Option<Duration> = Some(Duration::MAX);
 
     async fn init(args: DynamicSupervisorArgs, cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         let machine = Machine::new(args.rules);
@@ -121,25 +119,14 @@ impl GenServer for DynamicSupervisor {
 /// Configures and starts a [`DynamicSupervisor`]. Created by [`DynamicSupervisor::builder`].
 ///
 /// # Examples
-/// A supervisor with many children, such as one per player, needs a higher restart limit than the
-/// default:
+/// A player's illegal moves cost only themselves:
 /// ```
-/// use std::time::Duration;
-///
 /// use noex::prelude::*;
-/// use noex::supervisor::RestartDelay;
 ///
 /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let _node = Node::start_local().await;
-/// let delay = RestartDelay { first: Duration::from_millis(10), max: Duration::from_secs(1) };
-/// let players = DynamicSupervisor::builder()
-///     .max_children(10_000)
-///     .intensity(100, Duration::from_secs(5))
-///     .restart_delay(delay)
-///     .keep_mailboxes()
-///     .start_link()
-///     .await?;
+/// let players = DynamicSupervisor::builder().max_children(10_000).start_link().await?;
 /// players.start_child(ChildSpec::new("player", || Agent::start(|| 0_u32).name("ann"))).await?;
 ///
 /// for _ in 0..5 {
@@ -156,24 +143,20 @@ pub struct DynamicSupervisorBuilder {
 }
 
 impl DynamicSupervisorBuilder {
-    /// Sets the restart limit. If more than `restarts` restarts are needed within `period`, the
-    /// supervisor exits. The default is 3 restarts in 5 s.
+    /// Sets a restart limit that all children share; see
+    /// [`SupervisorBuilder::intensity`](super::SupervisorBuilder::intensity). Beyond it, the
+    /// supervisor exits, and its parent restarts it without any children.
     pub fn intensity(mut self, restarts: usize, period: Duration) -> Self {
         self.args.rules.intensity = Intensity::new(restarts, period);
+        self.args.rules.has_own_limit = true;
         self
     }
 
-    /// Sets a delay before a child is restarted. By default, there is no delay.
+    /// Sets a delay before a child is restarted, and with it a limit; see
+    /// [`SupervisorBuilder::restart_delay`](super::SupervisorBuilder::restart_delay).
     pub const fn restart_delay(mut self, delay: RestartDelay) -> Self {
         self.args.rules.restart_delay = delay;
-        self
-    }
-
-    /// Keeps each child's mailbox and local names across restarts; see
-    /// [`SupervisorBuilder::keep_mailboxes`](crate::supervisor::SupervisorBuilder::keep_mailboxes).
-    /// A child that fails while this supervisor is stopping is not restarted.
-    pub const fn keep_mailboxes(mut self) -> Self {
-        self.args.rules.keeps_mailboxes = true;
+        self.args.rules.has_own_limit = true;
         self
     }
 

@@ -4,15 +4,17 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::node::StopWatch;
 use noex_core::process::{Keep, KeptMailbox};
-use noex_core::stop_budget::child_backlog;
+use noex_core::stop_budget::{StopBudget, child_backlog};
 use noex_core::{ExitReason, LocalNode, Pid};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
 use super::child_spec::ChildId;
 use super::machine::WaitingMail;
 use super::notices::{ChildNotice, Notices};
-use crate::stop_child::stop_child_with;
+use crate::stop_child::{ask_to_stop, stop_watched};
 use crate::subtree::Worker;
 use crate::tasks::Tasks;
 use crate::{Restart, Shutdown};
@@ -24,17 +26,20 @@ pub(super) struct KeptChild {
     mailbox: KeptMailbox,
     /// When the child began to empty its mailbox. All its processes share one shutdown time.
     drains_since: Option<Instant>,
+    /// The watch of that stop, from one process to the next.
+    drain_watch: Option<Arc<Mutex<Option<StopWatch>>>>,
     watching: Tasks,
     /// `None` outside of a distributed child.
     worker: Option<Worker>,
 }
 
 impl KeptChild {
-    pub(super) fn new(id: ChildId, worker: Option<Worker>) -> Self {
+    pub(super) fn new(id: ChildId, mailbox: KeptMailbox, worker: Option<Worker>) -> Self {
         Self {
-            mailbox: KeptMailbox::new(Arc::clone(&id)),
+            mailbox,
             id,
             drains_since: None,
+            drain_watch: None,
             watching: Tasks::default(),
             worker,
         }
@@ -64,6 +69,7 @@ impl KeptChild {
             Shutdown::After(limit) => Some(limit.saturating_sub(used)),
             Shutdown::Kill => Some(Duration::ZERO),
             Shutdown::Unlimited => None,
+            Shutdown::WhileProgressing => Some(StopBudget::DIRECT.patience()),
         }
     }
 
@@ -74,34 +80,44 @@ impl KeptChild {
         node: LocalNode,
         supervisor: Pid,
         pid: Pid,
-        mut shutdown: Shutdown,
+        shutdown: Shutdown,
         mail: WaitingMail,
     ) -> impl Future<Output = Option<ExitReason>> + Send + use<> {
         let mailbox = self.mailbox.clone();
         let now = Instant::now();
-        if mail == WaitingMail::Handled
-            && let Shutdown::After(limit) = &mut shutdown
-        {
-            let since = *self.drains_since.get_or_insert(now);
-            *limit = limit.saturating_sub(now - since);
+        let mut drain_watch = None;
+        if mail == WaitingMail::Handled {
+            self.drains_since.get_or_insert(now);
+            drain_watch = Some(Arc::clone(self.drain_watch.get_or_insert_default()));
         }
 
         let backlog_deadline = self.backlog_deadline();
+        let worker = self.worker();
+        let is_final = mail == WaitingMail::Handled;
+        let with_state = worker
+            .as_ref()
+            .and_then(|worker| worker.begin_stop(is_final));
         async move {
             // The messages that are left at the deadline go to the next process.
             let mut urging = Tasks::default();
-            if let Some(mut deadline) = backlog_deadline {
+            if let Some(mut deadline) = backlog_deadline
+                && let Some(worker) = worker
+            {
                 if let Shutdown::After(limit) = shutdown {
                     deadline = deadline.min(now + child_backlog(limit));
                 }
-                let mailbox = mailbox.clone();
                 urging.spawn(async move {
                     sleep_until(deadline).await;
-                    let _has_process = mailbox.stop_before_messages();
+                    worker.urge(pid);
                 });
             }
 
             let request = || {
+                if let Some(request) = with_state {
+                    mailbox.keep(Keep::AfterFailure);
+                    node.post(pid, request);
+                    return Ok(());
+                }
                 let is_asked = if mail == WaitingMail::Handled {
                     drain(&mailbox)
                 } else {
@@ -112,18 +128,23 @@ impl KeptChild {
                     return Ok(());
                 }
                 // A task has no mailbox.
-                node.exit(supervisor, pid, ExitReason::Shutdown)
+                ask_to_stop(&node, supervisor, pid)
             };
-            stop_child_with(&node, supervisor, pid, shutdown, request).await;
+            let earlier = drain_watch.as_ref().and_then(|watch| watch.lock().take());
+            let mut watch = match earlier {
+                Some(mut watch) => {
+                    watch.follow(pid);
+                    watch
+                }
+                None => node.watch_stop(Some(supervisor), pid, shutdown.rule()),
+            };
+            let is_in_time = stop_watched(&node, supervisor, &mut watch, shutdown, request).await;
 
-            let has_time = match shutdown {
-                Shutdown::After(limit) => now.elapsed() < limit,
-                Shutdown::Unlimited => true,
-                Shutdown::Kill => false,
-            };
-            if mail != WaitingMail::Handled || !has_time || !mailbox.is_start_needed() {
+            let drain_watch = drain_watch?;
+            if !is_in_time || !watch.pass_on(mailbox.unstarted()?) {
                 return None;
             }
+            *drain_watch.lock() = Some(watch);
             let (_, ended) = mailbox.ended()?;
             Some(ended.await)
         }
@@ -137,6 +158,14 @@ impl KeptChild {
             Restart::Temporary => Keep::Never,
         });
         self.mailbox.clone()
+    }
+
+    /// Fails the calls to the child until its next start.
+    pub(super) fn refuse_calls(&self) {
+        self.mailbox.refuse_calls();
+        if let Some(worker) = &self.worker {
+            worker.refuse_calls();
+        }
     }
 
     pub(super) const fn mailbox(&self) -> &KeptMailbox {
@@ -169,7 +198,7 @@ impl Drop for KeptChild {
         if let Some(worker) = &self.worker {
             worker.leave(&self.mailbox);
         }
-        self.mailbox.close();
+        self.mailbox.close(&self.id);
     }
 }
 

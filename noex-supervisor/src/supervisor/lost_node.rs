@@ -55,6 +55,7 @@ impl Machine {
         reason: &ExitReason,
         now: Instant,
     ) {
+        let is_counted = self.is_counted(id, now);
         let Some(child) = self.children.find_mut(id) else {
             return;
         };
@@ -62,7 +63,7 @@ impl Machine {
             child.has_free_restart = reason.is_node_stopping();
             return;
         }
-        if child.has_free_restart {
+        if child.has_free_restart || !is_counted {
             return;
         }
 
@@ -83,17 +84,6 @@ impl Machine {
                 child.has_free_restart = true;
             }
         }
-    }
-
-    /// Counts the restart of a child, unless it is free. Returns `false` if the limit is reached.
-    pub(super) fn admit_restart(&mut self, id: &str, now: Instant) -> bool {
-        if let Some(child) = self.children.find_mut(id)
-            && child.has_free_restart
-        {
-            child.has_free_restart = false;
-            return true;
-        }
-        self.rules.intensity.admit(now)
     }
 
     /// Whether the loss of the node of `pid` belongs to the last loss that was counted.

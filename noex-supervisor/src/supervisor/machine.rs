@@ -1,13 +1,14 @@
 //! Pure: decides which children to stop and start, when a child exits or a request arrives.
 //!
-//! The rules are those of `supervisor` in Erlang/OTP, with one difference: if a supervisor ends
-//! because of a child, its exit reason names that child.
+//! The strategies are those of `supervisor` in Erlang/OTP, but [the limits](super::limits) are not.
+//! If a supervisor ends because of a child, its exit reason names that child.
 
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use noex_core::process::Fault;
 use noex_core::{ExitReason, Pid};
 use noex_gen_server::StartError;
 
@@ -15,6 +16,7 @@ use super::child_spec::{ChildId, ChildSpec};
 use super::children::{Child, ChildState, Children};
 use super::error::Answer;
 use super::giving_up;
+use super::limits::call_wait_max;
 use super::lost_node::LossWindow;
 use super::nested_start::Suspended;
 use super::taken_name::TakenName;
@@ -66,8 +68,14 @@ impl Machine {
             }
             Input::StartFailed(error) => self.start_failed(error, now),
             Input::Stopped => self.stopped(),
-            Input::DrainFailed(reason) => self.drain_failed(&reason, now),
-            Input::Exited { pid, reason } => self.exited(pid, &reason, now),
+            Input::StoppedAll { unfinished } => self.stopped_all(&unfinished),
+            Input::DrainFailed(reason, fault) => self.drain_failed(&reason, fault, now),
+            Input::Served(id) => {
+                if let Some(child) = self.children.find_mut(&id) {
+                    child.attempts.establish();
+                }
+            }
+            Input::Exited { pid, reason, fault } => self.exited(pid, &reason, fault, now),
             Input::StartChild(spec) => self.start_child(spec),
             Input::TerminateChild(id) => self.terminate_child(id),
             Input::TerminatePid(pid) => self.terminate_pid(pid),
@@ -90,6 +98,7 @@ impl Machine {
         if self.state(&id) == Some(ChildState::Standby) {
             // This child did not fail: it waited until its name was free. So its start does not
             // count as a restart, and no other children are restarted with it.
+            self.begin_attempt(&id, now);
             self.steps.push_back(Step::Start(Arc::clone(&id)));
             self.work = Work::Restarting(id);
         } else {
@@ -181,9 +190,7 @@ impl Machine {
     /// Whether the supervisor ends as planned, and restarts children until their kept mailboxes are
     /// empty.
     pub(super) fn is_draining(&self) -> bool {
-        self.rules.keeps_mailboxes
-            && self.rules.kind == SupervisorKind::Static
-            && *self.outermost_work() == Work::Ending(ExitReason::Shutdown)
+        *self.outermost_work() == Work::Ending(ExitReason::Shutdown)
     }
 
     pub(super) fn is_ending(&self) -> bool {
@@ -208,11 +215,11 @@ impl Machine {
         };
         self.schedule.remove(&id);
         if let Some(child) = self.children.find_mut(&id) {
-            child.started = Some(now);
+            child.attempts.started(now);
             child.is_taking_over = false;
             child.has_free_restart = false;
             child.predates_last_loss = false;
-            child.has_mailbox = self.rules.keeps_mailboxes;
+            child.has_mailbox = true;
             child.spec.started();
         }
         self.children.set_state(&id, ChildState::Running(pid));
@@ -239,6 +246,11 @@ impl Machine {
 
     fn name_taken(&mut self, name: TakenName, now: Instant) {
         if let Some(id) = self.stand_by(StartError::AlreadyStarted(name.holder), now) {
+            // If its takeover failed fast, an outage would end one node after the other.
+            if let Some(child) = self.children.find_mut(&id) {
+                child.attempts.establish();
+                child.attempts.excuse(now);
+            }
             self.outputs.push_back(Output::StandBy(id, name));
         }
     }
@@ -285,7 +297,8 @@ impl Machine {
                 }
                 self.steps.clear();
                 self.work = Work::Idle;
-                self.postpone(id, now);
+                let delay = self.note_failure(&id, Fault::Own, now);
+                self.postpone(id, Fault::Own, delay, now);
             }
             Work::Requested(request) => {
                 if *request == Request::Start {
@@ -301,30 +314,46 @@ impl Machine {
     }
 
     fn stopped(&mut self) {
-        match self.in_flight.take() {
-            Some(Step::Stop(id)) => self.child_stopped(&id),
-            Some(Step::StopAll) => self.children = Children::default(),
-            Some(Step::Start(_)) | None => {}
+        if let Some(Step::Stop(id)) = self.in_flight.take() {
+            self.child_stopped(&id);
+        }
+    }
+
+    /// Lets the children that have left messages handle them, one after the other.
+    fn stopped_all(&mut self, unfinished: &[ChildId]) {
+        self.in_flight = None;
+        self.schedule = Schedule::default();
+        let all = std::mem::take(&mut self.children);
+        if !self.is_draining() {
+            return;
+        }
+        for child in unfinished.iter().filter_map(|id| all.find(id)) {
+            let id = &child.spec.id;
+            self.children.add(child.spec.clone());
+            self.children.set_state(id, ChildState::Restarting);
+            self.steps.push_back(Step::Stop(Arc::clone(id)));
         }
     }
 
     /// Starts the child again that was being stopped, if its policy and the limit allow that.
-    fn drain_failed(&mut self, reason: &ExitReason, now: Instant) {
-        if let Some(Step::Stop(id)) = &self.in_flight
+    fn drain_failed(&mut self, reason: &ExitReason, fault: Fault, now: Instant) {
+        if let Some(Step::Stop(id)) = self.in_flight.clone()
             && self.is_draining()
-            && let Some(child) = self.children.find(id)
+            && let Some(child) = self.children.find(&id)
             && child.spec.restart.applies_to(reason)
-            && self.rules.intensity.admit(now)
         {
-            self.children.set_state(id, ChildState::Restarting);
-            self.steps.push_front(Step::Stop(Arc::clone(id)));
-            self.in_flight = None;
-        } else {
-            self.stopped();
+            let _no_time_to_wait = self.note_failure(&id, fault, now);
+            if self.admit_restart(&id, now) {
+                self.children.set_state(&id, ChildState::Restarting);
+                self.steps.push_front(Step::Stop(id));
+                self.in_flight = None;
+                return;
+            }
         }
+        self.stopped();
     }
 
-    fn exited(&mut self, pid: Pid, reason: &ExitReason, now: Instant) {
+    fn exited(&mut self, pid: Pid, reason: &ExitReason, fault: Fault, now: Instant) {
         let Some(child) = self.children.find_running(pid) else {
             return;
         };
@@ -352,11 +381,16 @@ impl Machine {
         if is_remote {
             self.note_remote_exit(&id, pid, reason, now);
         }
-        if self.work == Work::Idle && self.rules.restart_delay.first.is_zero() {
+        let fault = match self.causes.of(reason) {
+            ExitCause::Ordinary => fault,
+            ExitCause::Eviction | ExitCause::Outage | ExitCause::Message => Fault::Own,
+        };
+        let delay = self.note_failure(&id, fault, now);
+        if self.work == Work::Idle && delay.is_zero() {
             self.children.set_state(&id, ChildState::Restarting);
             self.restart(&id, now);
         } else {
-            self.postpone(id, now);
+            self.postpone(id, fault, delay, now);
         }
     }
 
@@ -382,14 +416,11 @@ impl Machine {
         self.mark_stopped(id);
         self.close_mailbox(id);
         if let Some(child) = self.children.find_mut(id) {
-            child.reset_delay();
+            child.attempts.reset();
         }
     }
 
     fn close_mailbox(&mut self, id: &ChildId) {
-        if !self.rules.keeps_mailboxes {
-            return;
-        }
         if let Some(child) = self.children.find_mut(id) {
             child.has_mailbox = false;
         }
@@ -399,7 +430,7 @@ impl Machine {
     /// Closes the mailboxes that wait for the restart of a sibling, if a request has cancelled
     /// that.
     fn close_abandoned_mailboxes(&mut self) {
-        if !self.rules.keeps_mailboxes || self.rules.strategy == Strategy::OneForOne {
+        if self.rules.strategy == Strategy::OneForOne {
             return;
         }
         let mut abandoned = Vec::new();
@@ -435,15 +466,34 @@ impl Machine {
     /// Schedules a restart for later. This is needed if a restart delay applies, if the previous
     /// attempt has failed, or if other work is in progress. Restarts that are already due run
     /// first.
-    fn postpone(&mut self, id: ChildId, now: Instant) {
+    fn postpone(&mut self, id: ChildId, fault: Fault, delay: Duration, now: Instant) {
         self.children.set_state(&id, ChildState::Restarting);
-        let Some(child) = self.children.find_mut(&id) else {
-            return;
-        };
-        let wait = child.next_delay(self.rules.restart_delay, now);
+        if delay > call_wait_max(fault) {
+            self.refuse_calls(&id);
+        }
         // If the restart time is too far in the future for the clock, the child is never restarted.
-        if let Some(at) = now.checked_add(wait) {
+        if let Some(at) = now.checked_add(delay) {
             self.schedule.set(id, at);
+        }
+    }
+
+    /// Fails the calls to a child that backs off, and to the siblings that wait for its restart.
+    fn refuse_calls(&mut self, id: &ChildId) {
+        self.outputs.push_back(Output::RefuseCalls(Arc::clone(id)));
+        if self.rules.strategy == Strategy::OneForOne {
+            return;
+        }
+        for child in self.children.iter() {
+            if waits_for_sibling(child) {
+                let id = Arc::clone(&child.spec.id);
+                self.outputs.push_back(Output::RefuseCalls(id));
+            }
+        }
+    }
+
+    pub(super) fn begin_attempt(&mut self, id: &str, now: Instant) {
+        if let Some(child) = self.children.find_mut(id) {
+            child.attempts.begin(now);
         }
     }
 
@@ -467,17 +517,20 @@ impl Machine {
             .map(Step::Stop)
             .chain(starts.map(Step::Start))
             .collect();
+        for step in &self.steps {
+            if let Step::Start(id) = step
+                && let Some(child) = self.children.find_mut(id)
+            {
+                child.attempts.begin(now);
+            }
+        }
         self.work = Work::Restarting(id.into());
     }
 
     /// Stops all children, and then ends the supervisor.
     fn end(&mut self, reason: ExitReason) {
         self.work = Work::Ending(reason);
-        if self.rules.keeps_mailboxes {
-            self.finish_idle_children();
-        } else {
-            self.schedule = Schedule::default();
-        }
+        self.finish_idle_children();
 
         let left = self
             .children
@@ -523,9 +576,10 @@ impl Machine {
             return None;
         };
         let mail = match self.work {
-            _ if !self.rules.keeps_mailboxes => WaitingMail::NotKept,
             // The child could wait for the sibling that has failed, which starts after this stop.
-            Work::Restarting(_) => WaitingMail::PassedOn,
+            Work::Restarting(_) if child.spec.restart != Restart::Temporary => {
+                WaitingMail::PassedOn
+            }
             _ => WaitingMail::Handled,
         };
         Some(Output::Stop {
@@ -596,11 +650,19 @@ pub(super) enum Input {
     StartFailed(StartError),
     /// The stop in progress is complete.
     Stopped,
+    /// [`Output::StopAll`] is complete. These children have left messages, and have time for them.
+    StoppedAll { unfinished: Vec<ChildId> },
     /// The stop in progress is complete, but the child has failed with this reason. It has left
     /// messages, and a part of its shutdown time.
-    DrainFailed(ExitReason),
+    DrainFailed(ExitReason, Fault),
+    /// A process of this child that has ended had got through its start.
+    Served(ChildId),
     /// A linked process ended.
-    Exited { pid: Pid, reason: ExitReason },
+    Exited {
+        pid: Pid,
+        reason: ExitReason,
+        fault: Fault,
+    },
     /// Request: add a child and start it.
     StartChild(ChildSpec),
     /// Request: stop a child.
@@ -637,6 +699,8 @@ pub(super) enum Output {
     /// Wait until the child's name is free. Stop waiting if the child is no longer in the state
     /// `Standby`.
     StandBy(ChildId, TakenName),
+    /// Fail the calls to the child until it starts again.
+    RefuseCalls(ChildId),
     /// Drop the messages and free the names that were kept for the child.
     CloseMailbox(ChildId),
     /// Reply to the current request.
@@ -648,8 +712,6 @@ pub(super) enum Output {
 /// What becomes of the messages that wait for a child which is stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum WaitingMail {
-    /// The child gets an exit signal, and only handles them if it traps that.
-    NotKept,
     /// The child handles them first.
     Handled,
     /// The next process of the child gets them.
@@ -664,8 +726,8 @@ pub(super) struct Rules {
     pub(super) auto_shutdown: AutoShutdown,
     pub(super) restart_delay: RestartDelay,
     pub(super) kind: SupervisorKind,
-    pub(super) keeps_mailboxes: bool,
-    pub(super) keeps_global_names: bool,
+    /// Whether the program has set the intensity or the delay.
+    pub(super) has_own_limit: bool,
 }
 
 /// Whether the supervisor has a fixed list of children, or starts them at run time.

@@ -47,6 +47,7 @@ impl Machine {
         }
 
         self.schedule.remove(&id);
+        self.begin_attempt(&id, now);
         self.suspended.push(Suspended {
             work: mem::replace(&mut self.work, Work::Restarting(Arc::clone(&id))),
             in_flight: self.in_flight.take(),

@@ -45,11 +45,9 @@ type Starter = fn(&NextFree) -> Result<Pid, CallError>;
 /// - The queue holds 131,072 messages, unless you set a
 ///   [`queue_capacity`](crate::PartitionSupervisor::queue_capacity). When the queue is full, the
 ///   address behaves like a server with a full mailbox.
-/// - When the pool stops, the workers first handle the queued messages, within the supervisor's
-///   [shutdown timeout](super::SupervisorBuilder::shutdown). If
-///   [`keep_mailboxes`](super::SupervisorBuilder::keep_mailboxes) is enabled, any remaining
-///   messages then move to the workers' mailboxes. Otherwise, the remaining calls fail, and the
-///   number of dropped casts is logged.
+/// - When the pool stops, the workers first handle the queued messages. Any that remain after the
+///   supervisor's [shutdown time](super::SupervisorBuilder::shutdown) move to the workers'
+///   mailboxes.
 /// - With a [strategy](crate::Strategy) other than `OneForOne`, each restart also stops the queue,
 ///   as described above. New messages fail with [`CallError::NoProcess`] while the queue is
 ///   stopping.

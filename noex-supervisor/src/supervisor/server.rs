@@ -23,18 +23,32 @@ use crate::{AutoShutdown, RestartDelay, Shutdown, Strategy};
 /// the next, and stops them in reverse order. While it starts or stops a child, it handles no other
 /// messages, as in Erlang/OTP. It logs a warning if a child takes 5 s or longer to start.
 ///
-/// If children are restarted too often, the supervisor stops all of them and exits with
+/// # Restarts
+/// A restarted child keeps its local names and its queued calls and casts, except for the message
+/// that it was handling. Temporary and remote children keep no mailbox.
+///
+/// - After a crash in a call or a cast from another process, the child restarts at once.
+/// - Other failures back off from 100 ms to 5 s. Meanwhile casts wait, and calls fail with
+///   [`CallError::NoProcess`]. The supervisor gives up after a minute in which each attempt has
+///   failed within a second.
+/// - A server that has never got through its first continuations, or any other child that has never
+///   run for 5 s, restarts at once. The supervisor gives up beyond 3 such restarts in 5 s.
+///
+/// An [`intensity`](SupervisorBuilder::intensity) or a
+/// [`restart_delay`](SupervisorBuilder::restart_delay) replaces these three rules.
+///
+/// A supervisor that gives up stops all its children, and exits with
 /// [`ExitReason::ShutdownWith`]. Under `#[noex::main]`, the program then exits with an error,
 /// unless the supervisor was started with a link, for example as the child of another supervisor.
 ///
 /// If a supervisor is killed, its children exit too, because they are linked to it.
 ///
+/// # Global names
 /// If another process holds a child's [`Global`](noex_registry::Global) name, the child does not
 /// start until the name is free. This gives you failover when several nodes run the same program:
-/// one node runs the child, and another node takes over when that node or the child stops. But if
-/// the child's `init` fails, the supervisors give up one after another, unless they have a
-/// [`restart_delay`](SupervisorBuilder::restart_delay) of at least 2 s. Prefer a
-/// `DistributedSupervisor`, which never gives up.
+/// one node runs the child, and another node takes over when that node or the child stops. A
+/// takeover that fails is retried with the backoff. Prefer a `DistributedSupervisor`, which never
+/// gives up.
 ///
 /// A takeover does not count as a restart, and does not affect other children. The child that takes
 /// over also does not wait for the children after it to finish their `init`, because those children
@@ -46,8 +60,6 @@ use crate::{AutoShutdown, RestartDelay, Shutdown, Strategy};
 /// # Examples
 /// After a panic, the child starts again with its initial state and a new pid, under the same name.
 /// ```
-/// use std::time::Duration;
-///
 /// use noex::prelude::*;
 ///
 /// struct Stock(u32);
@@ -70,8 +82,6 @@ use crate::{AutoShutdown, RestartDelay, Shutdown, Strategy};
 /// let _node = Node::start_local().await;
 /// let supervisor = Supervisor::builder()
 ///     .strategy(Strategy::OneForOne)
-///     .intensity(3, Duration::from_secs(5))
-///     .keep_mailboxes() // calls wait during a restart, instead of failing with `NoProcess`
 ///     .child(ChildSpec::new("tea", || Stock::start(10).name("tea")))
 ///     .child(ChildSpec::new("cocoa", || Stock::start(5)).restart(Restart::Transient))
 ///     .start()
@@ -103,8 +113,8 @@ pub struct SupervisorArgs {
 }
 
 impl Supervisor {
-    /// Returns a builder for a supervisor. By default it has no children, restarts only the child
-    /// that exited, and allows 3 restarts in 5 s.
+    /// Returns a builder for a supervisor. By default it has no children, and restarts only the
+    /// child that exited.
     pub fn builder() -> SupervisorBuilder {
         SupervisorBuilder::default()
     }
@@ -115,7 +125,7 @@ impl GenServer for Supervisor {
     type Call = SupervisorCall;
     type Cast = ();
 
-    const __OWNED_STOP_TIMEOUT: Duration = Duration::MAX;
+    const __OWNED_STOP_TIMEOUT: Option<Duration> = Some(Duration::MAX);
 
     async fn init(args: SupervisorArgs, cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         let machine = Machine::new(args.rules);
@@ -178,15 +188,23 @@ impl SupervisorBuilder {
         self
     }
 
-    /// Sets the restart limit. If more than `restarts` restarts are needed within `period`, the
-    /// supervisor exits. The default is 3 restarts in 5 s.
+    /// Sets a restart limit as in Erlang/OTP, instead of [the default rules](Supervisor#restarts).
+    /// If more than `restarts` restarts are needed within `period`, the supervisor exits.
+    ///
+    /// A crash on a message that was already queued at the previous crash does not count.
     pub fn intensity(mut self, restarts: usize, period: Duration) -> Self {
         self.args.rules.intensity = Intensity::new(restarts, period);
+        self.args.rules.has_own_limit = true;
         self
     }
 
-    /// Sets a delay before a child is restarted. By default there is no delay. If the strategy
-    /// restarts other children together with this child, they keep running until the delay is over.
+    /// Sets a delay before a child is restarted, instead of [the default rules](Supervisor#restarts).
+    /// The limit is then 3 restarts in 5 s, unless you set an [`intensity`](Self::intensity).
+    ///
+    /// If the strategy restarts other children together with this child, they keep running until the
+    /// delay is over. Calls fail during the delay, unless it follows a bad message and lasts a
+    /// second or less. A crash on a message that was already queued at the previous crash has no
+    /// delay.
     ///
     /// # Examples
     /// ```
@@ -202,106 +220,16 @@ impl SupervisorBuilder {
     /// ```
     pub const fn restart_delay(mut self, delay: RestartDelay) -> Self {
         self.args.rules.restart_delay = delay;
+        self.args.rules.has_own_limit = true;
         self
     }
 
     /// Sets how the supervisor stops children that have no [shutdown setting](ChildSpec::shutdown)
-    /// of their own, such as the workers of a [pool](super::PartitionSupervisor). By default, each
-    /// child has 5 s to exit.
+    /// of their own, such as the workers of a [pool](super::PartitionSupervisor). The default is
+    /// [`Shutdown::WhileProgressing`].
     pub const fn shutdown(mut self, shutdown: Shutdown) -> Self {
         self.args.shutdown = shutdown;
         self
-    }
-
-    /// Keeps each child's mailbox and local names across restarts, so that a restart loses only the
-    /// message that caused the failure. By default, a restarted child has an empty mailbox.
-    ///
-    /// - During a restart, calls and casts to a local name are queued in order, up to the mailbox
-    ///   capacity. A pid or a [`ServerRef`] that refers to the old process still becomes invalid. A
-    ///   `Global` name is still released, unless you use
-    ///   [`keep_global_names`](Self::keep_global_names).
-    /// - The message that was being handled is never retried. Timers, signals, stream items and a
-    ///   state machine's postponed events are discarded when the old process exits.
-    /// - If the child is not restarted, the queued calls fail, and the number of lost casts is
-    ///   logged. The mailbox is also dropped if the supervisor exits or the child goes on standby.
-    /// - Each message that crashes the child counts as a restart, so set an
-    ///   [`intensity`](Self::intensity) that allows for the failures that you expect.
-    /// - A child that is being stopped first handles its queued messages, within its
-    ///   [shutdown](ChildSpec::shutdown) timeout. The child does not need to enable `trap_exit` for
-    ///   this. A supervisor that is stopping still restarts a failing child, within the restart
-    ///   [limit](Self::intensity).
-    /// - If a child is restarted because a sibling failed, the child finishes only its current
-    ///   message, again within its shutdown timeout. The new process handles the remaining
-    ///   messages. If the handler for the current message is waiting for the failed sibling, the
-    ///   current message is lost too, so use the [`OneForOne`](Strategy::OneForOne) strategy for a
-    ///   pipeline.
-    ///
-    /// `keep_mailboxes` has no effect on tasks, or on the children of a nested supervisor.
-    ///
-    /// # Examples
-    /// ```
-    /// use noex::prelude::*;
-    /// # struct Sum(u32);
-    /// # #[noex::server]
-    /// # impl Sum {
-    /// #     fn init() -> Self { Self(0) }
-    /// #     #[cast] fn add_share(&mut self, parts: u32) { self.0 += 100 / parts; }
-    /// #     #[call] fn get(&self) -> u32 { self.0 }
-    /// # }
-    ///
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// let _node = Node::start_local().await;
-    /// let child = ChildSpec::new("sum", || Sum::start(()).name("sum"));
-    /// Supervisor::builder().keep_mailboxes().child(child).start().await?;
-    ///
-    /// Sum::at("sum").add_share(0)?; // panics
-    /// Sum::at("sum").add_share(4)?;
-    /// assert_eq!(Sum::at("sum").get().await?, 25);
-    /// # Ok(())
-    /// # }
-    /// ```
-    pub const fn keep_mailboxes(mut self) -> Self {
-        self.args.rules.keeps_mailboxes = true;
-        self
-    }
-
-    /// Makes the workers' `Global` names and mailboxes follow this supervisor to another node.
-    ///
-    /// This option applies if the supervisor is a direct or indirect child of a
-    /// `DistributedSupervisor`. By default, messages to a worker fail or are lost while its
-    /// supervision tree is moving to another node.
-    ///
-    /// - Calls and casts to the workers' names are queued in order while the tree moves or a worker
-    ///   restarts.
-    /// - This option implies [`keep_mailboxes`](Self::keep_mailboxes), and also applies to nested
-    ///   supervisors. It covers the names that are set with [`Start::name`].
-    /// - A name is released when its worker is not restarted.
-    /// - Only durable workers keep their state. Other workers start with `init`, even if they are
-    ///   `movable`.
-    ///
-    /// If this supervisor does not run under a `DistributedSupervisor`, `keep_global_names` has the
-    /// same effect as `keep_mailboxes`.
-    ///
-    /// # Examples
-    /// ```
-    /// use noex::prelude::*;
-    /// # struct Mailer;
-    /// # #[noex::server]
-    /// # impl Mailer {
-    /// #     fn init() -> Self { Self }
-    /// # }
-    ///
-    /// let shop = ChildSpec::supervisor("shop", || {
-    ///     let mailer = ChildSpec::new("mailer", || Mailer::start(()).name(Global("mailer")));
-    ///     Supervisor::builder().keep_global_names().child(mailer).start()
-    /// });
-    /// let builder = DistributedSupervisor::builder("trees").child(shop);
-    /// # drop(builder);
-    /// ```
-    pub const fn keep_global_names(mut self) -> Self {
-        self.args.rules.keeps_global_names = true;
-        self.keep_mailboxes()
     }
 
     /// Sets whether the supervisor exits with

@@ -16,7 +16,7 @@ use std::task::Poll;
 
 use noex_core::log::Escaped;
 use noex_core::mailbox::Info;
-use noex_core::process::KeptMailbox;
+use noex_core::process::{Fault, Keep, KeptMailbox, ParkedMailbox};
 use noex_core::sorted::SortedMap;
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
 use noex_gen_server::{Context, Flow, GenServer, HolderChange, StartError};
@@ -25,18 +25,19 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::child_spec::{ChildId, ChildKind, ChildSpec, Given, StartFuture};
 use super::children::{ChildState, Children};
 use super::error::Answer;
+use super::giving_up::has_given_up;
 use super::kept_child::{KeptChild, drain};
 use super::lost_node::LossWindow;
 use super::machine::{AfterExit, Input, Machine, Output, SupervisorKind, WaitingMail, Work};
 use super::notices::{ChildNotice, Notices};
 use super::taken_name::{FailedStart, TakenName};
-use crate::Shutdown;
 use crate::machine_timer::{MachineTimer, Tick};
 use crate::outages::{Failure, Outages, SLOW_START, watch_start};
 use crate::root_failure::gave_up;
 use crate::stop_child::{stop_child, stop_children_with};
 use crate::subtree::{Branch, NestedStart, Worker};
 use crate::tasks::Tasks;
+use crate::{Restart, Shutdown};
 
 /// The process of a supervisor. It runs the supervisor's machine, and performs the outputs.
 #[derive(Debug)]
@@ -50,13 +51,14 @@ pub(super) struct Shell {
     /// that watches the name.
     standbys: SortedMap<ChildId, Tasks>,
     notices: Notices,
-    /// The mailboxes of the children. Empty unless the supervisor keeps mailboxes.
+    /// The mailboxes of the children, except for the temporary ones of a dynamic supervisor.
     kept: SortedMap<ChildId, KeptChild>,
+    /// Replaces the entry in `kept` while a dynamic child runs as its first process.
+    parked: SortedMap<Pid, ParkedMailbox>,
     /// Whether the exits of children become notices.
     watches_exits: bool,
     /// `None` outside of a distributed child.
     branch: Option<Arc<Branch>>,
-    has_reported_states: bool,
 }
 
 /// Posted after a [`ChildNotice`], for a supervisor that waits for its mailbox.
@@ -94,8 +96,8 @@ impl Shell {
         cx: &Context<S>,
     ) -> Result<Self, ExitReason> {
         cx.trap_exit(true);
-        let branch = Branch::join(cx.node(), cx.pid(), machine.rules.keeps_global_names);
-        machine.rules.keeps_mailboxes |= branch.as_ref().is_some_and(|branch| branch.keeps_names);
+        let is_static = machine.rules.kind == SupervisorKind::Static;
+        let branch = Branch::join(cx.node(), cx.pid(), is_static);
         machine.causes = *cx.node().extension_or_default();
         machine.loss_window = LossWindow::new(cx.node().router().silence_max());
         let mut shell = Self {
@@ -107,9 +109,9 @@ impl Shell {
             standbys: SortedMap::new(),
             notices: Notices::default(),
             kept: SortedMap::new(),
+            parked: SortedMap::new(),
             watches_exits: false,
             branch,
-            has_reported_states: false,
         };
         match shell.handle(Input::Begin(specs)).await.end {
             None => Ok(shell),
@@ -171,7 +173,6 @@ impl Shell {
 
     /// Stops all children.
     pub(super) async fn shut_down(&mut self) {
-        self.report_lost_states();
         // The process is ending already, and has its exit reason.
         let _ended = self.handle(Input::Shutdown).await;
     }
@@ -181,6 +182,7 @@ impl Shell {
     }
 
     fn handle_exit(&mut self, pid: Pid, reason: ExitReason) {
+        self.unpark(pid);
         // The machine no longer knows the pid after the input, so the child is looked up first.
         let child = self
             .children()
@@ -188,8 +190,12 @@ impl Shell {
             .map(|child| Arc::clone(&child.spec.id));
         let now = now();
         let exited = reason.clone();
+        let fault = match &child {
+            Some(child) => self.note_end(child, &reason),
+            None => Fault::Own,
+        };
         self.machine
-            .handle_input(Input::Exited { pid, reason }, now);
+            .handle_input(Input::Exited { pid, reason, fault }, now);
         if let Some(child) = child {
             let next = self.machine.after_exit(&child, now);
             log_exit(&self.node, self.pid, &child, pid, &exited, next);
@@ -203,6 +209,24 @@ impl Shell {
         }
     }
 
+    /// Tells the machine if the process that has ended had got through its start. Returns what has
+    /// ended it.
+    fn note_end(&mut self, child: &ChildId, reason: &ExitReason) -> Fault {
+        let (Some(kept), Some(found)) = (self.kept.get(child), self.children().find(child)) else {
+            return Fault::Own;
+        };
+        // A supervisor takes messages even while its children fail in their starts.
+        if found.spec.kind == ChildKind::Supervisor || has_given_up(reason) {
+            return Fault::Own;
+        }
+        let end = kept.mailbox().last_end();
+        if end.has_served {
+            let served = Input::Served(Arc::clone(child));
+            self.machine.handle_input(served, now());
+        }
+        end.fault
+    }
+
     async fn handle(&mut self, input: Input) -> Outcome {
         self.machine.handle_input(input, now());
         self.perform().await
@@ -213,12 +237,14 @@ impl Shell {
         let mut outcome = Outcome::default();
         // The starts and stops that have to wait, the innermost last.
         let mut waiting: Vec<Waiting> = Vec::new();
+        let mut checks = None;
         loop {
             let Some(output) = self.machine.poll_output() else {
                 self.end_reservations();
                 if waiting.is_empty() {
                     break;
                 }
+                self.fail_blocking_calls(&mut checks);
                 // The box keeps this rare wait out of the future of each request.
                 Box::pin(self.wait(&mut waiting)).await;
                 continue;
@@ -253,8 +279,9 @@ impl Shell {
                         supervisor = %self.pid, child = %Escaped(&child), %pid, "stopping child"
                     );
                     self.note_restart(pid);
+                    self.unpark(pid);
                     // To handle its mail, the child may need another one that must be restarted.
-                    if mail != WaitingMail::NotKept {
+                    if self.kept.contains_key(&child) {
                         waiting.push(self.stop_kept(child, pid, shutdown, mail));
                         continue;
                     }
@@ -264,13 +291,24 @@ impl Shell {
                 Output::StopAll(children) => {
                     let count = children.len();
                     noex_core::debug!(supervisor = %self.pid, count, "stopping all children");
+                    self.fail_blocking_calls(&mut checks);
+                    for (pid, _) in &children {
+                        self.unpark(*pid);
+                    }
                     let kept = self.kept_by_pid();
                     let request = |pid| kept.get(&pid).is_some_and(drain);
                     stop_children_with(&self.node, self.pid, children, &request).await;
-                    Input::Stopped
+                    let unfinished = self.close_finished_mailboxes();
+                    Input::StoppedAll { unfinished }
                 }
                 Output::StandBy(child, name) => {
                     self.stand_by(child, name);
+                    continue;
+                }
+                Output::RefuseCalls(child) => {
+                    if let Some(kept) = self.kept.get(&child) {
+                        kept.refuse_calls();
+                    }
                     continue;
                 }
                 Output::CloseMailbox(child) => {
@@ -328,10 +366,13 @@ impl Shell {
                 let input = self.start_result(child, started);
                 self.machine.handle_input(input, now());
             }
-            Done::Stop(_, None) => self.machine.handle_input(Input::Stopped, now()),
+            Done::Stop(_, None) => {
+                self.note_end(child, &ExitReason::Shutdown);
+                self.machine.handle_input(Input::Stopped, now());
+            }
             Done::Stop(pid, Some(reason)) => {
                 let now = now();
-                let input = Input::DrainFailed(reason.clone());
+                let input = Input::DrainFailed(reason.clone(), self.note_end(child, &reason));
                 self.machine.handle_input(input, now);
                 if self.machine.state(child) == Some(ChildState::Restarting) {
                     let next = AfterExit::Restarted { others: 0 };
@@ -424,10 +465,48 @@ impl Shell {
         }
     }
 
+    /// Frees the memory for the mailbox of a child that has just started. A dynamic supervisor can
+    /// have millions, and only needs it when the child ends.
+    fn park(&mut self, child: &str, pid: Pid) {
+        if self.machine.rules.kind != SupervisorKind::Static
+            && self.branch.is_none()
+            && let Some(parked) = self.kept.get(child).and_then(|kept| kept.mailbox().park())
+        {
+            self.kept.remove(child);
+            self.parked.insert(pid, parked);
+        }
+    }
+
+    fn unpark(&mut self, pid: Pid) {
+        if let Some(parked) = self.parked.remove(&pid)
+            && let Some(child) = self.children().find_running(pid)
+        {
+            let id = Arc::clone(&child.spec.id);
+            let kept = KeptChild::new(Arc::clone(&id), parked.unpark(), None);
+            self.kept.insert(id, kept);
+        }
+    }
+
     /// Returns `true` if the kept mailbox of a child needs a process to drain it.
     fn is_start_needed(&self, child: &str) -> bool {
         let kept = self.kept.get(child);
         kept.is_some_and(KeptChild::is_start_needed)
+    }
+
+    /// Closes the mailboxes after all children have stopped. Returns those that stay open, because a
+    /// bad message has ended their child before the others, and no time limit applies.
+    fn close_finished_mailboxes(&mut self) -> Vec<ChildId> {
+        let children = self.machine.children();
+        self.kept.retain(|child, kept| {
+            let has_time = children.find(child).is_some_and(|child| {
+                matches!(
+                    child.spec.shutdown,
+                    Shutdown::WhileProgressing | Shutdown::Unlimited
+                )
+            });
+            has_time && kept.is_start_needed() && kept.mailbox().last_end().fault != Fault::Own
+        });
+        self.kept.keys().cloned().collect()
     }
 
     /// Returns the kept mailboxes of the running children.
@@ -492,18 +571,26 @@ impl Shell {
         let spec = &found
             .expect("the machine only starts children that exist")
             .spec;
-        let new_worker = || Some(Worker::new(&self.node, self.branch.as_ref()?));
-        let (worker, mailbox) = if self.machine.rules.keeps_mailboxes {
-            let entry = self.kept.entry(Arc::clone(child));
-            let kept = entry.or_insert_with(|| KeptChild::new(Arc::clone(child), new_worker()));
-            (kept.worker(), Some(kept.for_start(spec.restart)))
-        } else {
-            (new_worker(), None)
-        };
-        let given = match (worker, mailbox) {
-            (Some(worker), mailbox) => Given::Nested(NestedStart { worker, mailbox }),
-            (None, Some(mailbox)) => Given::Mailbox(mailbox),
-            (None, None) => Given::Nothing,
+        // A temporary child of a static supervisor may need an earlier one restarted while it stops.
+        let is_kept = spec.restart != Restart::Temporary
+            || self.machine.rules.kind == SupervisorKind::Static
+            || self.branch.is_some();
+        if !is_kept {
+            return spec.start(self.pid, Given::Nothing);
+        }
+        let new_worker = || Some(Worker::new(&self.node, self.branch.as_ref()?, child));
+        let entry = self.kept.entry(Arc::clone(child));
+        let kept = entry.or_insert_with(|| {
+            KeptChild::new(
+                Arc::clone(child),
+                KeptMailbox::new(Keep::Never),
+                new_worker(),
+            )
+        });
+        let mailbox = kept.for_start(spec.restart);
+        let given = match kept.worker() {
+            Some(worker) => Given::Nested(NestedStart { worker, mailbox }),
+            None => Given::Mailbox(mailbox),
         };
         spec.start(self.pid, given)
     }
@@ -542,17 +629,12 @@ impl Shell {
         }
     }
 
-    /// Logs the movable children once, if this supervisor ends because its tree leaves the node.
-    fn report_lost_states(&mut self) {
-        let Some(branch) = &self.branch else { return };
-        if self.has_reported_states || !branch.leaves_states_behind() {
-            return;
-        }
-        self.has_reported_states = true;
-        for child in self.children().iter() {
-            if child.state.pid().is_some() && child.spec.has_movable_state() {
-                branch.report_lost_state(&self.node, child.spec.id());
-            }
+    /// Below a distributed child, fails the calls that would deadlock while this supervisor waits.
+    fn fail_blocking_calls(&self, checks: &mut Option<Tasks>) {
+        if checks.is_none()
+            && let Some(branch) = &self.branch
+        {
+            *checks = Some(branch.fail_blocking_calls(&self.node));
         }
     }
 
@@ -605,12 +687,14 @@ impl Shell {
                 } else {
                     noex_core::debug!(%supervisor, child = %Escaped(child), %pid, "child started");
                 }
-                // `watch_exits` has only seen the processes that were running then.
-                if self.watches_exits
-                    && let Some(kept) = self.kept.get_mut(child)
-                {
-                    kept.watch_exit(&self.notices);
+                if let Some(kept) = self.kept.get_mut(child) {
+                    kept.mailbox().note_started();
+                    // `watch_exits` has only seen the processes that were running then.
+                    if self.watches_exits {
+                        kept.watch_exit(&self.notices);
+                    }
                 }
+                self.park(child, pid);
                 Input::Started(pid)
             }
             Err(FailedStart::NameTaken(name)) => Input::NameTaken(name),
@@ -654,10 +738,12 @@ impl Shell {
     }
 }
 
-/// A supervisor that is killed does not shut down.
+/// A supervisor that is killed must close all mailboxes, or the names of its children stay taken.
 impl Drop for Shell {
     fn drop(&mut self) {
-        self.report_lost_states();
+        while let Some(pid) = self.parked.keys().next().copied() {
+            self.unpark(pid);
+        }
     }
 }
 

@@ -60,7 +60,7 @@ pub struct TaskSupervisor {
 
 impl TaskSupervisor {
     /// Describes a task supervisor that will be registered under the local name `name`. By default
-    /// it accepts any number of tasks, and allows 3 restarts in 5 s.
+    /// it accepts any number of tasks, and never gives up.
     pub fn new(name: impl Into<Arc<str>>) -> Self {
         Self {
             name: name.into(),
@@ -77,8 +77,8 @@ impl TaskSupervisor {
         self
     }
 
-    /// Sets the restart limit, which allows at most `restarts` restarts within `period`. The
-    /// default is 3 restarts in 5 s. Temporary tasks are never restarted.
+    /// Sets a limit of `restarts` restarts within `period`, instead of a backoff without a limit.
+    /// Temporary tasks are never restarted.
     ///
     /// # Examples
     /// See [`TaskSupervisor::start`].

@@ -108,10 +108,8 @@ fn small(start: Start<Stage>) -> Start<Stage> {
     start.mailbox_capacity(NonZeroUsize::new(2).unwrap())
 }
 
-fn keeping() -> SupervisorBuilder {
-    Supervisor::builder()
-        .keep_mailboxes()
-        .intensity(10, SECOND * 60)
+fn limited() -> SupervisorBuilder {
+    Supervisor::builder().intensity(10, SECOND * 60)
 }
 
 /// Casts the numbers, but an item that panics instead of 0.
@@ -146,7 +144,7 @@ fn assert_dropped(node: &LocalNode, casts: usize) {
 fn contract_c89_a_restart_loses_only_the_message_that_failed() {
     on_a_node(async |node: LocalNode| {
         let child = Stage::default().child("a");
-        let supervisor = keeping().child(child).start().await.unwrap();
+        let supervisor = limited().child(child).start().await.unwrap();
         send("a", &[1, 0, 2, 0, 0, 3]);
         assert_eq!(ask("a").await.unwrap(), [1, 2, 3]);
         supervisor.stop().await.unwrap();
@@ -155,27 +153,10 @@ fn contract_c89_a_restart_loses_only_the_message_that_failed() {
 }
 
 #[test]
-fn by_default_a_restart_loses_the_mailbox_and_frees_the_name() {
-    on_a_node(async |_node| {
-        let builder = Supervisor::builder().restart_delay(DELAY);
-        builder
-            .child(Stage::default().child("a"))
-            .start()
-            .await
-            .unwrap();
-        send("a", &[1, 0, 2]);
-        assert!(matches!(ask("a").await, Err(CallError::Exited(_))));
-        assert_eq!(ask("a").await, Err(CallError::NoProcess));
-        sleep(SECOND * 2).await;
-        assert_eq!(ask("a").await.unwrap(), [1]);
-    });
-}
-
-#[test]
 fn contract_c89_a_name_takes_messages_up_to_the_capacity_during_a_restart_delay() {
     on_a_node(async |node: LocalNode| {
         let child = Stage::default().child_with("a", small);
-        keeping()
+        limited()
             .restart_delay(DELAY)
             .child(child)
             .start()
@@ -201,7 +182,7 @@ fn contract_c89_a_name_takes_messages_up_to_the_capacity_during_a_restart_delay(
 fn contract_c89_senders_that_wait_for_room_follow_the_name_but_not_the_pid() {
     on_a_node(async |node: LocalNode| {
         let child = Stage::slow().child_with("a", small);
-        keeping().child(child).start().await.unwrap();
+        limited().child(child).start().await.unwrap();
         let pid = node.whereis("a").unwrap();
         send("a", &[0]);
         sleep(Duration::from_millis(1)).await;
@@ -226,7 +207,7 @@ fn contract_c89_a_mailbox_outlives_a_kill_and_starts_that_hang_panic_or_fail() {
     on_a_node(async |node: LocalNode| {
         let stage = Stage::default();
         let child = stage.child_with("a", |start| start.timeout(SECOND));
-        keeping().child(child).start().await.unwrap();
+        limited().child(child).start().await.unwrap();
         stage.bad_starts.store(3, Ordering::Relaxed);
         send("a", &[1, 2]);
         let pid = node.whereis("a").unwrap();
@@ -247,7 +228,7 @@ fn contract_c89_a_sibling_finishes_its_message_and_passes_on_the_others() {
                 sibling.child("b").restart(Restart::Transient),
                 ChildSpec::task("task", pending::<()>).restart(Restart::Permanent),
             ];
-            let builder = keeping().strategy(strategy).children(children);
+            let builder = limited().strategy(strategy).children(children);
             builder.start().await.unwrap();
             let first = node.ended(node.whereis("b").unwrap());
             send("b", &[1, 2, 3]);
@@ -270,7 +251,7 @@ fn a_child_that_is_not_restarted_frees_its_name_at_once_and_logs_its_casts() {
         on_a_node(async |node: LocalNode| {
             node.keep_events();
             let child = Stage::default().child("a").restart(restart);
-            keeping().child(child).start().await.unwrap();
+            limited().child(child).start().await.unwrap();
             Stage::cast("a", last).unwrap();
             send("a", &[1, 2]);
             assert!(matches!(ask("a").await, Err(CallError::Exited(_))));
@@ -284,11 +265,11 @@ fn a_child_that_is_not_restarted_frees_its_name_at_once_and_logs_its_casts() {
 fn contract_c89_a_supervisor_that_gives_up_fails_the_calls_and_logs_the_casts() {
     on_a_node(async |node: LocalNode| {
         node.keep_events();
-        let builder = keeping().intensity(1, SECOND);
+        let builder = Supervisor::builder().intensity(0, SECOND);
         let child = Stage::default().child("a");
         let supervisor = builder.child(child).start().await.unwrap();
-        send("a", &[0, 0, 1, 2, 3]);
-        assert!(matches!(ask("a").await, Err(CallError::Exited(_))));
+        send("a", &[0, 1, 2, 3]);
+        assert_eq!(ask("a").await, Err(CallError::NoProcess));
         assert!(matches!(
             supervisor.ended().await,
             ExitReason::ShutdownWith(_)
@@ -303,7 +284,7 @@ fn a_killed_supervisor_leaves_no_process_and_no_name() {
     on_a_node(async |node: LocalNode| {
         node.keep_events();
         let children = ["a", "b"].map(|name| Stage::default().child(name));
-        let builder = keeping().restart_delay(DELAY).children(children);
+        let builder = limited().restart_delay(DELAY).children(children);
         let supervisor = builder.start().await.unwrap();
         send("a", &[0, 1]);
         let running = node.ended(node.whereis("b").unwrap());
@@ -313,7 +294,7 @@ fn a_killed_supervisor_leaves_no_process_and_no_name() {
                 .unwrap();
         };
         let (call, (), _) = tokio::join!(ask("a"), kill, running);
-        assert!(matches!(call, Err(CallError::Exited(_))));
+        assert_eq!(call, Err(CallError::NoProcess));
         assert_dropped(&node, 1);
         assert_eq!((node.names(), node.process_count()), (Vec::new(), 0));
     });
@@ -323,11 +304,11 @@ fn a_killed_supervisor_leaves_no_process_and_no_name() {
 fn a_failed_first_start_leaves_no_name() {
     on_a_node(async |node: LocalNode| {
         let stage = Stage::default();
-        let supervisor = keeping().start().await.unwrap();
+        let supervisor = limited().start().await.unwrap();
         stage.bad_starts.store(2, Ordering::Relaxed);
         assert!(supervisor.start_child(stage.child("a")).await.is_err());
         assert_eq!(node.names(), []);
-        assert!(keeping().child(stage.child("a")).start().await.is_err());
+        assert!(limited().child(stage.child("a")).start().await.is_err());
         assert_eq!((node.names(), node.process_count()), (Vec::new(), 1));
     });
 }
@@ -336,7 +317,7 @@ fn a_failed_first_start_leaves_no_name() {
 fn contract_c89_a_stop_drains_without_trap_exit() {
     on_a_node(async |node: LocalNode| {
         let stage = Stage::slow();
-        let supervisor = keeping().child(stage.child("a")).start().await.unwrap();
+        let supervisor = limited().child(stage.child("a")).start().await.unwrap();
         send("a", &[1, 2]);
         supervisor.terminate_child("a").await.unwrap();
         assert_eq!((stage.seen(), node.whereis("a")), (vec![1, 2], None));
@@ -356,12 +337,12 @@ fn contract_c89_a_stop_survives_panics_of_the_draining_child_and_of_its_next_sta
             next: Some("last"),
             ..Stage::default()
         };
-        let inner = keeping().child(first.child("first"));
+        let inner = limited().child(first.child("first"));
         let children = [
             last.child_with("last", small),
             ChildSpec::supervisor("inner", move || inner.clone().start()),
         ];
-        let supervisor = keeping().children(children).start().await.unwrap();
+        let supervisor = limited().children(children).start().await.unwrap();
         send("first", &[1, 0, 2, 3, 4, 0, 5, 6, 7, 0, 8]);
         supervisor.stop().await.unwrap();
         assert_eq!(last.seen(), [1, 2, 3, 4, 5, 6, 7, 8]);
@@ -376,7 +357,7 @@ fn all_processes_of_a_draining_child_share_its_shutdown_time() {
         let limit = Duration::from_millis(350);
         let stage = Stage::slow();
         let child = stage.child("a").shutdown(Shutdown::After(limit));
-        let supervisor = keeping().child(child).start().await.unwrap();
+        let supervisor = limited().child(child).start().await.unwrap();
         send("a", &[1, 0, 2, 3, 4, 5]);
         let began = Instant::now();
         supervisor.stop().await.unwrap();
@@ -390,7 +371,7 @@ fn an_init_that_hangs_during_a_stop_takes_only_the_time_of_its_own_child() {
     on_a_node(async |_node: LocalNode| {
         let stages = [Stage::slow(), Stage::default()];
         let hanging = stages[1].child("b").shutdown(Shutdown::After(SECOND));
-        let builder = keeping().child(stages[0].child("a")).child(hanging);
+        let builder = limited().child(stages[0].child("a")).child(hanging);
         let supervisor = builder.restart_delay(DELAY).start().await.unwrap();
         stages[1].bad_starts.store(9, Ordering::Relaxed);
         send("b", &[0, 1]);
@@ -423,7 +404,7 @@ impl GenServer for Asker {
 fn a_child_is_restarted_while_the_init_of_a_later_one_waits_for_it() {
     on_a_node(async |_node: LocalNode| {
         let asker = ChildSpec::new("asker", || Asker::start(()));
-        let builder = keeping().child(Stage::default().child("a")).child(asker);
+        let builder = limited().child(Stage::default().child("a")).child(asker);
         builder.start().await.unwrap();
     });
 }
@@ -432,7 +413,7 @@ fn a_child_is_restarted_while_the_init_of_a_later_one_waits_for_it() {
 fn a_stop_during_a_restart_delay_handles_the_waiting_messages() {
     on_a_node(async |node: LocalNode| {
         let stage = Stage::default();
-        let builder = keeping().restart_delay(DELAY).child(stage.child("a"));
+        let builder = limited().restart_delay(DELAY).child(stage.child("a"));
         let supervisor = builder.start().await.unwrap();
         send("a", &[0, 1]);
         node.ended(node.whereis("a").unwrap()).await;
@@ -445,7 +426,7 @@ fn a_stop_during_a_restart_delay_handles_the_waiting_messages() {
 fn a_dynamic_supervisor_keeps_and_drains_mailboxes() {
     on_a_node(async |node: LocalNode| {
         let stage = Stage::slow();
-        let builder = DynamicSupervisor::builder().keep_mailboxes();
+        let builder = DynamicSupervisor::builder();
         let supervisor = builder.start().await.unwrap();
         supervisor.start_child(stage.child("a")).await.unwrap();
         send("a", &[1, 0, 2]);
@@ -461,9 +442,8 @@ fn a_dynamic_supervisor_keeps_and_drains_mailboxes() {
 fn a_nested_supervisor_keeps_its_name_and_its_calls() {
     on_a_node(async |node: LocalNode| {
         let inner = || DynamicSupervisor::builder().start().name("inner");
-        let builder = keeping().restart_delay(DELAY);
         let child = ChildSpec::supervisor("inner", inner);
-        builder.child(child).start().await.unwrap();
+        Supervisor::builder().child(child).start().await.unwrap();
         let pid = node.whereis("inner").unwrap();
         node.exit(node.pid(), pid, ExitReason::Killed).unwrap();
         node.ended(pid).await;

@@ -139,7 +139,9 @@ fn a_server_that_panics_is_restarted_under_its_name() {
 fn too_many_restarts_end_the_supervisor_and_its_children() {
     in_time(async {
         let world = World::new();
-        let supervisor = world.start(&["a", "b"]).await;
+        let builder = Supervisor::builder().intensity(3, Duration::from_secs(5));
+        let builder = builder.children(["a", "b"].map(|id| world.spec(id)));
+        let supervisor = builder.start().on(&world.node).await.unwrap();
         let ended = world.node.ended(supervisor.pid());
         for _ in 0..3 {
             world.stop("b", ExitReason::Normal).await;

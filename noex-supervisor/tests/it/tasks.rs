@@ -195,11 +195,11 @@ fn unawaited_tasks_are_restarted_by_their_policy() {
             };
             tasks.start_child(spec).await.unwrap();
             while ran.load(Ordering::Relaxed) < runs {
-                tokio::task::yield_now().await;
+                tokio::time::sleep(Duration::from_millis(10)).await;
             }
             let left = usize::from(restart == Restart::Permanent);
             while count(&tasks).await != left {
-                tokio::task::yield_now().await;
+                tokio::time::sleep(Duration::from_millis(10)).await;
             }
             assert_eq!(ran.load(Ordering::Relaxed), runs, "{restart:?}");
         });

@@ -365,11 +365,7 @@ async fn limited_pool() -> anyhow::Result<()> {
 
 async fn supervisors() -> anyhow::Result<()> {
     let pool = PartitionSupervisor::new("workers").queue_capacity(1_000.try_into()?);
-    pool.builder(|_index| Price::start(100))
-        .intensity(1_000, Duration::from_secs(5)) // each bad item is a restart
-        .shutdown(Shutdown::Unlimited) // instead of 5 s for each worker
-        .start()
-        .await?;
+    pool.builder(|_index| Price::start(100)).start().await?;
 
     Price::at(pool.next_free()).get().await?; // the next worker that is free
     Price::at(pool.any()).get().await?; // the least busy worker

@@ -89,27 +89,38 @@ async fn c101_a_room_keeps_its_state_when_its_only_node_stops() {
     }
 }
 
+/// The room is on "a" first, and on "c" if "a" stops. Its client never comes back.
+async fn assert_room_waits(client_node: &str, stopped: &str, is_dropped: bool) {
+    let net = cluster(3).await;
+    host(&net, "a").await;
+    let mut lobby = Some(enter(&net, client_node).await);
+    host(&net, "c").await;
+    if is_dropped {
+        drop_at_the_signal(&net, stopped, lobby.take().unwrap()).await;
+    }
+
+    net.stop(stopped).await;
+    sleep(SHORT).await;
+    assert!(is_stored(&net, "c").await, "dropped: {is_dropped}");
+    sleep(2 * LONG).await;
+    assert!(!is_stored(&net, "c").await, "dropped: {is_dropped}");
+}
+
 #[tokio::test(start_paused = true)]
 async fn c101_a_room_waits_for_the_clients_of_a_node_that_has_stopped() {
-    // The room is on "a" first, and on "c" if "a" stops.
-    for (client_node, stopped) in [("b", "b"), ("a", "a"), ("b", "a")] {
-        for is_dropped in [false, true] {
-            let case = format!("client on {client_node}, {stopped} stops, dropped: {is_dropped}");
-            let net = cluster(3).await;
-            host(&net, "a").await;
-            let mut lobby = Some(enter(&net, client_node).await);
-            host(&net, "c").await;
-            if is_dropped && client_node == stopped {
-                drop_at_the_signal(&net, stopped, lobby.take().unwrap()).await;
-            }
+    assert_room_waits("b", "b", false).await;
+    assert_room_waits("b", "b", true).await;
+}
 
-            net.stop(stopped).await;
-            sleep(SHORT).await;
-            assert!(is_stored(&net, "c").await, "{case}");
-            sleep(2 * LONG).await;
-            assert!(!is_stored(&net, "c").await, "{case}");
-        }
-    }
+#[tokio::test(start_paused = true)]
+async fn c101_a_room_that_has_moved_waits_for_the_clients_of_its_old_node() {
+    assert_room_waits("a", "a", false).await;
+    assert_room_waits("a", "a", true).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn c101_a_room_that_has_moved_waits_for_a_client_that_is_not_reading() {
+    assert_room_waits("b", "a", false).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -139,7 +139,8 @@ fn c101_a_hung_server_is_killed_and_reported_even_without_a_deadline() {
             }
             let began = Instant::now();
             assert_eq!(stop(&cluster, "a", StopBudget::DIRECT.lifted()).await, 1);
-            assert!(began.elapsed() < secs(20), "{:?}", began.elapsed());
+            // The end of the host is progress, so the entity gets its 20 s after the host's 15 s.
+            assert!(began.elapsed() < secs(35), "{:?}", began.elapsed());
         });
     }
 }

@@ -230,7 +230,7 @@ async fn contract_c94_a_drain_and_a_later_stop_wait_for_residents() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn contract_c94_a_stop_gives_residents_four_seconds_and_counts_no_failure() {
+async fn contract_c94_a_stop_gives_residents_the_time_of_its_handover_and_counts_no_failure() {
     let net = agency(0).await;
     deploy(&net, "c").await;
     leave(&net, "c", 0).await;
@@ -242,7 +242,7 @@ async fn contract_c94_a_stop_gives_residents_four_seconds_and_counts_no_failure(
 
     let asked = Instant::now();
     net.stop("b").await;
-    assert!((secs(4)..secs(5)).contains(&asked.elapsed()));
+    assert!((secs(9)..secs(10)).contains(&asked.elapsed()));
     until(|| nodes_of(long) == "bc" && nodes_of(failing) == "bc").await;
     let list = async || {
         store_of(&net)

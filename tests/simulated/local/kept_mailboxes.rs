@@ -17,7 +17,7 @@ use crate::recipients::{Sink, SinkRef};
 const SECOND: Duration = Duration::from_secs(1);
 
 fn keeping() -> SupervisorBuilder {
-    let builder = Supervisor::builder().keep_mailboxes();
+    let builder = Supervisor::builder();
     builder.intensity(usize::MAX, SECOND)
 }
 
@@ -90,7 +90,7 @@ async fn contract_c89_senders_that_race_with_restarts_lose_nothing_and_keep_thei
         let pool = PartitionSupervisor::new("checkers").partitions(NonZeroUsize::MIN);
         let builder =
             pool.builder(move |_| Checker::start(report.clone()).mailbox_capacity(capacity));
-        let builder = builder.keep_mailboxes().intensity(usize::MAX, SECOND);
+        let builder = builder.intensity(usize::MAX, SECOND);
         let supervisor = builder.start().await.unwrap();
 
         let mut senders = JoinSet::new();
@@ -254,12 +254,7 @@ async fn a_pool_prefers_a_running_worker_to_one_that_waits_for_its_restart() {
         first: 60 * SECOND,
         max: 60 * SECOND,
     };
-    builder
-        .keep_mailboxes()
-        .restart_delay(delay)
-        .start()
-        .await
-        .unwrap();
+    builder.restart_delay(delay).start().await.unwrap();
 
     Checker::at("checkers.0").put(0).unwrap();
     sleep(SECOND).await;

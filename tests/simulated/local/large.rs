@@ -252,7 +252,6 @@ fn contract_c98_a_supervisor_starts_and_restarts_large_servers() {
             let mirror = || Mirror::start([2; STATE_SIZE]).name("mirror");
             let parser = || Parser::start(2).name("parser");
             Supervisor::builder()
-                .keep_mailboxes()
                 .child(ChildSpec::new("cache", cache))
                 .child(ChildSpec::new("mirror", mirror))
                 .child(ChildSpec::new("parser", parser))

@@ -22,6 +22,8 @@ mod pool_capacity;
 mod waiting_senders;
 mod kept_mailboxes;
 mod restarts;
+mod default_restarts;
+mod blocked_starts;
 mod singletons;
 mod blocking;
 mod endings;

@@ -180,13 +180,15 @@ async fn a_cast_to_a_full_pool_outlasts_a_worker_and_finds_its_successor() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_waiting_cast_fails_when_the_last_worker_has_ended() {
+async fn a_waiting_cast_outlasts_the_restart_of_the_only_worker() {
     let _node = Node::start_local().await;
     let pool = pool_of(1);
-    start(&pool).await;
+    let begun = start(&pool).await;
     fill(&pool, 0, 1, true).await;
-    let refused = noex::cast_wait(&WorkRef::at(pool)).work(0, false).await;
-    assert!(matches!(refused, Err(CastError::NoProcess(_))));
+    let work = WorkRef::at(pool);
+    noex::cast_wait(&work).work(0, false).await.unwrap();
+    assert_eq!(work.number().await, Ok(0));
+    assert_eq!(begun.lock().len(), 3);
 }
 
 #[tokio::test(start_paused = true)]

@@ -361,7 +361,7 @@ async fn contract_c98_the_timeout_starts_at_enqueue_and_a_dropped_call_is_skippe
 async fn a_queued_call_to_a_name_stays_in_a_kept_mailbox() {
     let _node = Node::start_local().await;
     let child = ChildSpec::new("journal", || Journal::start(()).name("journal"));
-    let supervisor = Supervisor::builder().keep_mailboxes().child(child);
+    let supervisor = Supervisor::builder().child(child);
     supervisor.start().await.unwrap();
     Journal::at("journal").fail().unwrap();
     check_order("journal").await;

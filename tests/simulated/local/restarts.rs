@@ -78,7 +78,6 @@ async fn manage_jobs(worker_asks: bool) -> Count {
     let counted = starts.clone();
     let worker = move || Worker::start((counted.clone(), worker_asks)).name("worker");
     Supervisor::builder()
-        .keep_mailboxes()
         .child(ChildSpec::new("manager", || {
             Manager::start(()).name("manager")
         }))
@@ -93,22 +92,12 @@ async fn manage_jobs(worker_asks: bool) -> Count {
 }
 
 #[tokio::test(start_paused = true)]
-async fn contract_c89_the_deadlock_of_a_restart_with_its_caller_is_logged() {
+async fn contract_c89_a_restart_that_waits_for_its_caller_is_no_deadlock() {
     let (log, _guard) = Log::start();
     let _net = node().await;
-    manage_jobs(true).await;
-    sleep(SECOND).await;
-    let lines = log.lines("event=deadlock");
-    assert_eq!(lines.len(), 1);
-    assert!(lines[0].contains("(manager)") && lines[0].contains("(worker)"));
-}
-
-#[tokio::test(start_paused = true)]
-async fn contract_c89_with_fail_on_deadlock_that_restart_takes_seconds() {
-    let net = node().await;
-    net.node("a").local().fail_on_deadlock(true);
     let starts = manage_jobs(true).await;
-    sleep(3 * SECOND).await;
+    sleep(SECOND / 2).await;
+    assert_eq!(log.lines("event=deadlock"), [""; 0]);
 
     let began = Instant::now();
     Worker::at("worker").work(1).await.unwrap();
@@ -178,7 +167,7 @@ async fn contract_c89_a_restart_with_a_full_mailbox_can_cast_to_itself_and_runs_
         let start = Poller::start(counted.clone());
         start.name("poller").mailbox_capacity(capacity)
     };
-    let builder = Supervisor::builder().keep_mailboxes();
+    let builder = Supervisor::builder();
     let child = ChildSpec::new("poller", start);
     let delay = noex::supervisor::RestartDelay {
         first: SECOND,
@@ -293,7 +282,6 @@ async fn a_pool_with_an_intensity_and_a_shutdown_time_loses_only_its_bad_items()
         let pool = PartitionSupervisor::new("mills").partitions(NonZeroUsize::new(2).unwrap());
         let supervisor = pool
             .builder(move |_index| Mill::start(counted.clone()))
-            .keep_mailboxes()
             .intensity(1_000, Duration::from_secs(5))
             .shutdown(Shutdown::Unlimited)
             .start()

@@ -231,7 +231,8 @@ async fn contract_c96_the_child_of_a_local_supervisor_is_down_until_it_is_termin
 
 #[tokio::test(start_paused = true)]
 async fn a_supervisor_whose_worker_keeps_failing_is_down_and_moves() {
-    for health in [BROKEN, Health::Crashes] {
+    // A worker that has started is retried for a minute, and is itself down meanwhile.
+    for (health, child) in [(BROKEN, "all/tree"), (Health::Crashes, "0")] {
         let net = cluster(2).await;
         let ward = Arc::<Ward>::default();
         ward.set(&["a"], health);
@@ -242,10 +243,10 @@ async fn a_supervisor_whose_worker_keeps_failing_is_down_and_moves() {
             .move_after(3);
         net.run_on("a", builder.clone().start()).await.unwrap();
         sleep(secs(10)).await;
-        assert_eq!(down(&net, &["a"]), ["all/tree"], "{health:?}");
+        assert_eq!(down(&net, &["a"]), [child], "{health:?}");
 
         net.run_on("b", builder.start()).await.unwrap();
-        sleep(secs(60)).await;
+        sleep(secs(70)).await;
         assert_eq!(ward.take_starts().last().unwrap(), "b", "{health:?}");
         assert_eq!(down(&net, &["a", "b"]), [""; 0]);
     }

@@ -7,7 +7,9 @@ mod probe_queue;
 mod waiting_call;
 mod watcher;
 mod deadlocks;
+mod blockers;
 
+pub use blockers::Blockers;
 pub use deadlocks::{Deadlock, DeadlockedProcess, Deadlocks};
 
 pub(crate) use deadlocks::DeadlockReports;

@@ -61,10 +61,10 @@ impl DeadlockWatcher {
             check.run_probes(probes, now);
             let took = Instant::now().into_std() - now;
             for cycle in self.detector.handle_edges(check.local_edges(), now, took) {
-                if check.release_owner(&cycle)
+                if check.release_start(&cycle)
+                    || check.release_owner(&cycle)
                     || check.release_terminate(&cycle)
                     || check.release_stopping(&cycle)
-                    || check.release_start(&cycle)
                     || check.report_local(&cycle)
                 {
                     let took = Instant::now().into_std() - now;

@@ -15,7 +15,7 @@ use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::last_steps::{RunningAttempts, after_interrupt_time, interrupt_time};
+use super::last_steps::{RunningAttempts, after_interrupt_time, attempts_ended, interrupt_time};
 use super::places::Places;
 use super::queue_rows::{Activities, QueueRows};
 use super::residence::{Residence, ResidentTask};
@@ -194,9 +194,8 @@ impl JobQueue {
     /// are interrupted. The wait has a limit, because the store may not answer.
     pub async fn stop(&mut self) {
         self.stop.send_replace(true);
-        let running = self.node.extension_or_default::<RunningAttempts>();
         let is_idle = async {
-            running.ended().await;
+            attempts_ended(&self.node).await;
             sleep(LAST_COMMIT_TIMEOUT).await;
         };
         let is_overdue = after_interrupt_time(&self.node, Instant::now(), 2 * JOB_INTERRUPT_TIME);

@@ -5,15 +5,7 @@ use std::time::Duration;
 use noex_core::LocalNode;
 use noex_core::stop_budget::{JOB_GRACE_TIME, StopMark};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until, timeout};
-
-use crate::Store;
-
-/// How often a running step counts as progress, in a stop without a deadline.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
-
-/// For how long it does. The `timeout` of a job ends a step that hangs, but can be days.
-const PROGRESS_TIME_MAX: Duration = Duration::from_mins(10);
+use tokio::time::{Instant, sleep_until};
 
 /// The number of attempts that run on a node.
 #[derive(Debug, Default)]
@@ -40,18 +32,9 @@ impl Drop for CountedAttempt {
     }
 }
 
-/// Waits until no attempt runs on `node`, which stops. If the stop has no deadline, that is not the
-/// reason why a step is interrupted.
-pub async fn wait_for_attempts(node: &LocalNode) {
-    let running = node.extension_or_default::<RunningAttempts>();
-    let began = Instant::now();
-    while timeout(PROGRESS_INTERVAL, running.ended()).await.is_err() {
-        // The time limit of an attempt does not run while it waits for the store.
-        let is_stalled = Store::of(node).is_ok_and(|store| store.is_stalled(PROGRESS_INTERVAL));
-        if !is_stalled && began.elapsed() < PROGRESS_TIME_MAX {
-            node.note_stop_progress();
-        }
-    }
+/// Waits until no attempt of a job runs on `node`.
+pub async fn attempts_ended(node: &LocalNode) {
+    node.extension_or_default::<RunningAttempts>().ended().await;
 }
 
 /// Returns when the attempts are interrupted that were asked to stop at the time `since`. If their

@@ -9,7 +9,7 @@ mod residences;
 mod last_steps;
 
 pub use job_queue::{JobQueue, Jobs};
-pub use last_steps::wait_for_attempts;
+pub use last_steps::attempts_ended;
 pub use residences::Residences;
 pub use vacating::{Urgency, VACATE_TIME, Vacate};
 

@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use noex_core::LocalNode;
-use noex_core::stop_budget::{JOB_GRACE_TIME, JOB_INTERRUPT_TIME};
+use noex_core::stop_budget::JOB_INTERRUPT_TIME;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use super::last_steps::after_interrupt_time;
 
@@ -37,14 +37,18 @@ impl Residences {
 
     /// Gives the attempts as much time as a queue that stops, and then interrupts them. The future
     /// only waits for that.
-    pub fn stop(&self) -> impl Future<Output = ()> + use<> {
+    pub fn stop(&self, node: &LocalNode) -> impl Future<Output = ()> + use<> {
         let since = self.0.borrow().stopping.unwrap_or_else(Instant::now);
         self.0.send_modify(|state| state.stopping = Some(since));
         let residences = self.clone();
+        let node = node.clone();
         async move {
-            let deadline = since + JOB_GRACE_TIME + JOB_INTERRUPT_TIME;
-            // An attempt that blocks its thread counts as crashed when the lease ends.
-            let _is_blocked = timeout_at(deadline, residences.ended()).await;
+            tokio::select! {
+                biased;
+                () = residences.ended() => {}
+                // An attempt that blocks its thread counts as crashed when the lease ends.
+                () = after_interrupt_time(&node, since, JOB_INTERRUPT_TIME) => {}
+            }
         }
     }
 

@@ -33,9 +33,6 @@ pub(crate) trait AnyClients: Any + Send + Sync {
     /// once.
     fn handle_stop(&self, reason: &ExitReason) -> bool;
 
-    /// Records that only `#[terminate]` follows.
-    fn handle_loop_ended(&self) {}
-
     /// Records that the running handler has deleted the state.
     fn set_deleted(&self);
 

@@ -95,6 +95,13 @@ fn is_at_rest(slot: &Slot) -> bool {
         && !slot.waiting.values().any(is_arriving)
 }
 
+/// Returns `true` if a key of the slot is on its way from another node.
+pub(super) fn expects_residents(slot: &Slot) -> bool {
+    let follows = |away: &Away| away.node.is_some() && !away.stays;
+    let is_arriving = |waiting: &WaitingKey| matches!(waiting.step, Step::Arriving { .. });
+    slot.away.values().any(follows) || slot.waiting.values().any(is_arriving)
+}
+
 /// Returns the nodes of the residents to which messages were forwarded.
 fn forwarded_to(slot: &Slot) -> SortedSet<Creation> {
     slot.away

@@ -27,7 +27,9 @@ use crate::entity::address::{slot_name, slot_of};
 use crate::entity::table::departure::Urgency;
 use crate::entity::table::phase::Input;
 use crate::entity::table::{Entities, Step, TableRef};
-use crate::host::{AnyState, Change, Decoded, Done, End, ItemEnded, Packed, Posted, Servers};
+use crate::host::{
+    AnyState, Change, Decoded, Done, End, ItemEnded, Packed, Posted, Remaining, Servers,
+};
 use crate::key_slot::slots_in_use;
 use crate::plan::ItemId;
 
@@ -289,6 +291,17 @@ impl Servers for Slots {
         for slot in 0..SLOTS {
             entities.visit_if_needed(&entities.table.slot(slot).lock());
         }
+    }
+
+    fn remaining(&self) -> Remaining {
+        let mut remaining = Remaining::default();
+        for &number in &self.started {
+            let slot = self.table.entities().table.slot(number).lock();
+            slot.processes
+                .for_each(&mut |_, pid, _| remaining.pids.push(pid));
+            remaining.expects_more |= moving::expects_residents(&slot);
+        }
+        remaining
     }
 
     fn stop_all(&mut self) -> Done {

@@ -2,7 +2,7 @@
 
 use noex_core::LocalNode;
 use noex_core::id::EncodedKey;
-use noex_gen_server::durable::OwnWork;
+use noex_gen_server::durable::{IdleEarly, OwnWork};
 
 use super::entities::Entities;
 use super::kind::Kind;
@@ -34,8 +34,8 @@ impl EntityType for Kind {
         room::stop_idle(entities(self, node), None, scope)
     }
 
-    fn stop_early(&'static self, node: &LocalNode) -> bool {
-        room::stop_early(entities(self, node))
+    fn stop_early(&'static self, node: &LocalNode, request: IdleEarly) -> bool {
+        room::stop_early(entities(self, node), request)
     }
 
     fn is_exhausted(&'static self, node: &LocalNode, scope: OwnWork) -> bool {

@@ -113,7 +113,7 @@ pub(crate) fn stop_idle(entities: Entities<'_>, locked: Option<&Slot>, scope: Ow
 }
 
 /// Like [`stop_idle`], but the entity only stops if its idle timeout would stop it.
-pub(crate) fn stop_early(entities: Entities<'_>) -> bool {
+pub(crate) fn stop_early(entities: Entities<'_>, request: IdleEarly) -> bool {
     let Some(memory) = &entities.common.memory else {
         return false;
     };
@@ -122,7 +122,7 @@ pub(crate) fn stop_early(entities: Entities<'_>) -> bool {
     let Some(pid) = find_idle(entities, search, None, OwnWork::None, &takes) else {
         return false;
     };
-    entities.node.post(pid, Info::Other(Box::new(IdleEarly)))
+    entities.node.post(pid, Info::Other(Box::new(request)))
 }
 
 /// Continues a `search` up to the first idle entity for which `takes` returns `true`.

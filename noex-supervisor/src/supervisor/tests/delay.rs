@@ -19,6 +19,7 @@ fn seconds(seconds: u64) -> Duration {
 fn begun(strategy: Strategy) -> Rig {
     let mut rig = Rig::with(Rules {
         strategy,
+        has_own_limit: true,
         restart_delay: RestartDelay {
             first: seconds(2),
             max: seconds(10),

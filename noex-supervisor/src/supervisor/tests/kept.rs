@@ -1,8 +1,9 @@
-//! A supervisor that keeps mailboxes: when it empties, passes on or closes them.
+//! When a supervisor empties, passes on or closes the mailboxes of its children.
 
 use std::time::Duration;
 
 use noex_core::ExitReason;
+use noex_core::process::Fault;
 
 use super::rig::{Rig, crash, spec};
 use crate::intensity::Intensity;
@@ -12,10 +13,8 @@ use crate::{Restart, RestartDelay, Strategy};
 const SECOND: Duration = Duration::from_secs(1);
 
 fn keeping(rules: Rules) -> Rig {
-    let mut rig = Rig::with(Rules {
-        keeps_mailboxes: true,
-        ..rules
-    });
+    let mut rig = Rig::with(rules);
+    rig.has_mail = true;
     let b = spec("b").restart(Restart::Transient);
     let c = spec("c").restart(Restart::Temporary);
     assert_eq!(rig.put(Input::Begin(vec![spec("a"), b, c])), "+a +b +c");
@@ -25,6 +24,7 @@ fn keeping(rules: Rules) -> Rig {
 fn limited_to(restarts: usize) -> Rig {
     keeping(Rules {
         intensity: Intensity::new(restarts, SECOND),
+        has_own_limit: true,
         ..Rules::default()
     })
 }
@@ -35,7 +35,7 @@ fn siblings_pass_their_messages_on_unless_they_are_temporary() {
         strategy: Strategy::OneForAll,
         ..Rules::default()
     });
-    assert_eq!(rig.exit("a", crash()), "-c> xc -b> +a +b");
+    assert_eq!(rig.exit("a", crash()), "-c< xc -b> +a +b");
 }
 
 #[test]
@@ -67,16 +67,17 @@ fn a_supervisor_that_stops_restarts_children_within_its_limit() {
     assert_eq!(rig.put(Input::Shutdown), "-c< xc -b…");
     rig.exit("a", crash());
     assert_eq!(rig.time_out(), "+a");
-    assert_eq!(rig.put(Input::DrainFailed(crash())), "+b -b…");
+    assert_eq!(rig.put(Input::DrainFailed(crash(), Fault::Own)), "+b -b…");
     rig.exit("a", crash());
     assert_eq!(rig.time_out(), "xa");
-    assert_eq!(rig.put(Input::DrainFailed(crash())), "xb xa");
+    assert_eq!(rig.put(Input::DrainFailed(crash(), Fault::Own)), "xb xa");
     assert_eq!(rig.end, Some(ExitReason::Shutdown));
 }
 
 #[test]
 fn a_stop_ends_the_restart_delay_of_a_child_that_has_messages() {
     let mut rig = keeping(Rules {
+        has_own_limit: true,
         restart_delay: RestartDelay {
             first: SECOND,
             max: SECOND,
@@ -97,7 +98,7 @@ fn a_mailbox_that_waits_for_a_failing_sibling_is_emptied_by_a_stop_and_closed_wi
             ..Rules::default()
         });
         rig.broken.insert("a");
-        assert_eq!(rig.exit("a", crash()), "-c> xc -b> !a");
+        assert_eq!(rig.exit("a", crash()), "-c< xc -b> !a");
         rig.empty.insert("a");
         rig
     };

@@ -8,5 +8,6 @@ mod delay;
 mod standby;
 mod nested;
 mod kept;
+mod limits;
 mod model;
 mod random;

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use noex_core::process::Fault;
 use noex_core::{Creation, ExitReason, Pid};
 use noex_gen_server::StartError;
 use noex_testkit::quick_or_thorough;
-use proptest::prelude::{ProptestConfig, any, prop, proptest};
+use proptest::prelude::{ProptestConfig, prop, proptest};
 
-use super::rig::{Rig, crash, holder, spec, taken_by};
+use super::rig::{Rig, crash, exited, holder, spec, taken_by};
 use crate::intensity::Intensity;
 use crate::supervisor::child_spec::ChildId;
 use crate::supervisor::children::ChildState;
@@ -96,6 +97,7 @@ fn the_first_start_a_restart_and_a_request_continue_after_a_takeover() {
 fn a_failed_takeover_is_repeated_until_the_limit_aborts_the_later_start() {
     for strategy in STRATEGIES {
         let mut rig = standing_by(strategy);
+        rig.machine.rules.has_own_limit = true;
         rig.slow.insert("b");
         rig.broken.insert("a");
         assert_eq!(release(&mut rig, "b"), "b…");
@@ -114,6 +116,7 @@ fn a_delayed_restart_is_only_nested_if_it_affects_no_other_child() {
     for strategy in STRATEGIES {
         let mut rig = Rig::with(Rules {
             strategy,
+            has_own_limit: true,
             restart_delay: RestartDelay {
                 first: SECOND,
                 max: SECOND,
@@ -178,7 +181,7 @@ impl SlowShell {
                     self.put(Input::StartFailed(StartError::Timeout));
                 }
                 Output::End(_) => assert!(self.alive.is_empty() && self.waiting.is_empty()),
-                Output::StandBy(..) | Output::CloseMailbox(_) => {}
+                Output::StandBy(..) | Output::CloseMailbox(_) | Output::RefuseCalls(_) => {}
                 Output::StopAll(_) | Output::Answer(_) => panic!("{output:?}"),
             }
         }
@@ -191,7 +194,7 @@ impl SlowShell {
             Some((_, Some(pid))) => {
                 self.alive.retain(|(_, other)| *other != pid);
                 match choice {
-                    1 => Input::DrainFailed(crash()),
+                    1 => Input::DrainFailed(crash(), Fault::Own),
                     _ => Input::Stopped,
                 }
             }
@@ -214,7 +217,7 @@ impl SlowShell {
         if sees_exits && choice < self.alive.len() {
             let (_, pid) = self.alive.remove(choice);
             let reason = crash();
-            self.put(Input::Exited { pid, reason });
+            self.put(exited(pid, reason));
         }
     }
 }
@@ -225,15 +228,14 @@ proptest! {
     #[test]
     fn only_earlier_children_are_nested_and_each_process_is_stopped(
         strategy in prop::sample::select(STRATEGIES.to_vec()),
-        keeps_mailboxes in any::<bool>(),
         restarts_max in 0..12_usize,
         events in prop::collection::vec((0..12_usize, 0..6_usize), 0..80),
     ) {
         let ids = ["a", "b", "c", "d"];
         let rig = Rig::with(Rules {
             strategy,
-            keeps_mailboxes,
             intensity: Intensity::new(restarts_max, SECOND),
+            has_own_limit: true,
             ..Rules::default()
         });
         let mut shell = SlowShell {

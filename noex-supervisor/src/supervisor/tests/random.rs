@@ -10,7 +10,7 @@ use noex_testkit::quick_or_thorough;
 use proptest::prelude::*;
 
 use super::model::{Cause, Model, Settings, Spec, StartResult, StartResults, pid};
-use super::rig::{crash, holder, spec, taken_by};
+use super::rig::{crash, exited, holder, spec, taken_by};
 use crate::intensity::Intensity;
 use crate::supervisor::child_spec::ChildSpec;
 use crate::supervisor::children::ChildState;
@@ -85,11 +85,10 @@ impl Harness {
         let rules = Rules {
             strategy: settings.strategy,
             intensity: Intensity::new(settings.restarts_max, settings.period),
+            has_own_limit: true,
             auto_shutdown: settings.auto_shutdown,
             restart_delay: settings.delay,
             kind,
-            keeps_mailboxes: false,
-            keeps_global_names: false,
         };
         Self {
             machine: Machine::new(rules),
@@ -128,12 +127,15 @@ impl Harness {
                         self.alive.remove(pid);
                     }
                     done.push(format!("-{}", children.len()));
-                    Some(Input::Stopped)
+                    let unfinished = Vec::new();
+                    Some(Input::StoppedAll { unfinished })
                 }
-                Output::StandBy(..) => None,
-                Output::StartToDrain(_) | Output::AbortStart | Output::CloseMailbox(_) => {
-                    panic!("{output:?} needs kept mailboxes, or a time-out during a start")
+                Output::StandBy(..) | Output::CloseMailbox(_) | Output::RefuseCalls(_) => None,
+                Output::StartToDrain(_) => {
+                    self.machine.handle_input(Input::StartIgnored, self.now);
+                    None
                 }
+                Output::AbortStart => panic!("no time-out comes during a start"),
                 Output::Answer(answer) => {
                     done.push(format!("{answer:?}"));
                     None
@@ -268,7 +270,7 @@ impl Pair {
                     Cause::Crash => crash(),
                     Cause::NameLost => ExitReason::NameConflict(holder()),
                 };
-                let input = Input::Exited { pid, reason };
+                let input = exited(pid, reason);
                 self.both(input, |model| model.exit(pid, cause));
             } else if self.model.next().is_some_and(|at| at <= self.harness.now) {
                 self.model

@@ -5,7 +5,7 @@ use std::time::Duration;
 use noex_core::ExitReason;
 use noex_gen_server::StartError;
 
-use super::rig::{Rig, crash, spec};
+use super::rig::{Rig, crash, exited, spec};
 use crate::supervisor::children::ChildState;
 use crate::supervisor::error::Answer;
 use crate::supervisor::machine::{AfterExit, Input, Rules};
@@ -137,10 +137,7 @@ fn an_exit_that_comes_while_children_stop_is_no_second_restart() {
     let mut rig = Rig::begun(Strategy::OneForAll, ["a", "b", "c"].map(spec));
     let old = rig.pid("c").unwrap();
     assert_eq!(rig.exit("a", crash()), "-c -b +a +b +c");
-    let late = Input::Exited {
-        pid: old,
-        reason: crash(),
-    };
+    let late = exited(old, crash());
     assert_eq!(rig.put(late), "");
 }
 
@@ -149,11 +146,9 @@ fn an_exit_during_other_work_is_handled_after_it() {
     let mut rig = Rig::begun(Strategy::OneForOne, ["a", "b", "c"].map(spec));
     let [a, b] = ["a", "b"].map(|id| rig.pid(id).unwrap());
     let reason = crash();
-    rig.machine
-        .handle_input(Input::Exited { pid: a, reason }, rig.now);
+    rig.machine.handle_input(exited(a, reason), rig.now);
     let reason = crash();
-    rig.machine
-        .handle_input(Input::Exited { pid: b, reason }, rig.now);
+    rig.machine.handle_input(exited(b, reason), rig.now);
     assert_eq!(rig.perform(), "+a");
     assert_eq!(rig.time_out(), "+b");
 }
@@ -261,6 +256,7 @@ fn a_child_with_a_delayed_restart_can_be_started_by_hand() {
 fn what_happens_after_an_exit_is_known_at_once() {
     let delay = Duration::from_secs(2);
     let with_delay = Rules {
+        has_own_limit: true,
         restart_delay: RestartDelay {
             first: delay,
             max: delay,
@@ -295,7 +291,6 @@ fn what_happens_after_an_exit_is_known_at_once() {
 fn after_crash(rig: &mut Rig) -> AfterExit {
     let pid = rig.pid("a").expect("the child runs");
     let reason = crash();
-    rig.machine
-        .handle_input(Input::Exited { pid, reason }, rig.now);
+    rig.machine.handle_input(exited(pid, reason), rig.now);
     rig.machine.after_exit("a", rig.now)
 }

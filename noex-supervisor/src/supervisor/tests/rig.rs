@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
+use noex_core::process::Fault;
 use noex_core::{Creation, ExitReason, Pid};
 use noex_gen_server::{Context, Flow, GenServer, StartError};
 
@@ -61,6 +62,8 @@ pub(super) struct Rig {
     pub(super) slow: BTreeSet<&'static str>,
     /// The children that have no messages.
     pub(super) empty: BTreeSet<&'static str>,
+    /// Whether any children have messages, and the actions show what becomes of them.
+    pub(super) has_mail: bool,
     pids: u64,
     pub(super) now: Instant,
     answer: Option<Answer>,
@@ -83,6 +86,7 @@ impl Rig {
             taken: BTreeSet::new(),
             slow: BTreeSet::new(),
             empty: BTreeSet::new(),
+            has_mail: false,
             pids: 0,
             now: tokio::time::Instant::now().into_std(),
             answer: None,
@@ -99,8 +103,9 @@ impl Rig {
     /// Handles an input and returns the resulting actions: `+a` is a start, `!a` a failed start,
     /// `?a` a start that is ignored, `~a` a start that fails because another process owns the
     /// name, `=a` the request to wait for that name, and `-a` a stop. `a…` is a slow start,
-    /// `-a…` a slow stop, and `abort` kills a start. With kept mailboxes, `-a<` is a stop after the
-    /// waiting messages, `-a>` one that passes them on, and `xa` closes the mailbox.
+    /// `-a…` a slow stop, and `abort` kills a start. With `has_mail`, `-a<` is a stop after the
+    /// waiting messages, `-a>` one that passes them on, `xa` closes the mailbox, and `#a` refuses
+    /// calls.
     pub(super) fn put(&mut self, input: Input) -> String {
         self.machine.handle_input(input, self.now);
         self.perform()
@@ -143,7 +148,14 @@ impl Rig {
                     done.push(format!("{id}…"));
                     continue;
                 }
-                Output::StartToDrain(id) if self.empty.contains(&*id) => Input::StartIgnored,
+                Output::StartToDrain(id) if !self.has_mail || self.empty.contains(&*id) => {
+                    Input::StartIgnored
+                }
+                Output::CloseMailbox(_) | Output::RefuseCalls(_) if !self.has_mail => continue,
+                Output::RefuseCalls(id) => {
+                    done.push(format!("#{id}"));
+                    continue;
+                }
                 Output::AbortStart => {
                     done.push("abort".into());
                     Input::StartFailed(StartError::Timeout)
@@ -163,7 +175,7 @@ impl Rig {
                 }
                 Output::Stop { child, mail, .. } => {
                     done.push(match mail {
-                        WaitingMail::NotKept => format!("-{child}"),
+                        _ if !self.has_mail => format!("-{child}"),
                         WaitingMail::Handled => format!("-{child}<"),
                         WaitingMail::PassedOn => format!("-{child}>"),
                     });
@@ -171,7 +183,8 @@ impl Rig {
                 }
                 Output::StopAll(children) => {
                     done.push(format!("-{}", children.len()));
-                    Input::Stopped
+                    let unfinished = Vec::new();
+                    Input::StoppedAll { unfinished }
                 }
                 Output::Answer(answer) => {
                     self.answer = Some(answer);
@@ -189,7 +202,15 @@ impl Rig {
 
     pub(super) fn exit(&mut self, id: &str, reason: ExitReason) -> String {
         let pid = self.pid(id).expect("the child runs");
-        self.put(Input::Exited { pid, reason })
+        self.put(exited(pid, reason))
+    }
+
+    /// Lets a child crash that has got through its start.
+    pub(super) fn fail(&mut self, id: &str, fault: Fault) -> String {
+        let pid = self.pid(id).expect("the child runs");
+        self.put(Input::Served(id.into()));
+        let reason = crash();
+        self.put(Input::Exited { pid, reason, fault })
     }
 
     pub(super) fn pid(&self, id: &str) -> Option<Pid> {
@@ -204,6 +225,11 @@ impl Rig {
         let done = self.put(input);
         (done, self.answer.take().expect("requests are answered"))
     }
+}
+
+pub(super) const fn exited(pid: Pid, reason: ExitReason) -> Input {
+    let fault = Fault::Own;
+    Input::Exited { pid, reason, fault }
 }
 
 pub(super) fn crash() -> ExitReason {

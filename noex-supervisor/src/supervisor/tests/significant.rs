@@ -2,7 +2,7 @@
 
 use noex_core::ExitReason;
 
-use super::rig::{Rig, crash, spec};
+use super::rig::{Rig, crash, exited, spec};
 use crate::supervisor::child_spec::ChildSpec;
 use crate::supervisor::machine::{Input, Rules};
 use crate::{AutoShutdown, Restart, Strategy};
@@ -93,8 +93,7 @@ fn a_significant_child_that_ends_during_other_work_ends_the_supervisor_after_it(
         .handle_input(Input::TerminateChild("a".into()), rig.now);
     for pid in [b, c] {
         let reason = ExitReason::Normal;
-        rig.machine
-            .handle_input(Input::Exited { pid, reason }, rig.now);
+        rig.machine.handle_input(exited(pid, reason), rig.now);
     }
     assert_eq!(rig.perform(), "-a");
     assert_eq!(rig.end, Some(ExitReason::Shutdown));

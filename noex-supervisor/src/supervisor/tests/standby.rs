@@ -18,6 +18,7 @@ fn standing_by(strategy: Strategy) -> Rig {
     let mut rig = Rig::with(Rules {
         strategy,
         intensity: Intensity::new(0, Duration::from_secs(5)),
+        has_own_limit: true,
         ..Rules::default()
     });
     rig.taken.insert("b");
@@ -99,6 +100,7 @@ fn a_child_that_stands_by_has_no_pending_restart() {
     let second = Duration::from_secs(1);
     let mut rig = Rig::with(Rules {
         strategy: Strategy::OneForAll,
+        has_own_limit: true,
         restart_delay: RestartDelay {
             first: second,
             max: second,
@@ -125,6 +127,7 @@ fn a_start_after_a_standby_that_fails_is_followed_by_restarts() {
     for restart in [Restart::Permanent, Restart::Transient, Restart::Temporary] {
         let mut rig = Rig::with(Rules {
             restart_delay: delay,
+            has_own_limit: true,
             ..Rules::default()
         });
         rig.taken.insert("a");

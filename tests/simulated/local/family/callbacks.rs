@@ -115,29 +115,24 @@ async fn contract_c98_the_calls_of_an_owned_child_to_its_exiting_parent_fail() {
 
 #[tokio::test(start_paused = true)]
 async fn the_calls_of_many_children_do_not_add_up() {
-    for keeps_mailbox in [false, true] {
-        let node = Node::start_local().await;
-        let journal = Journal::default();
-        let own = journal.clone();
-        let start = move || Parent::start((None, own.clone())).name("parent");
-        let mut supervisor = Supervisor::builder().child(ChildSpec::new("parent", start));
-        if keeps_mailbox {
-            supervisor = supervisor.keep_mailboxes();
-        }
-        supervisor.start().await.unwrap();
+    let node = Node::start_local().await;
+    let journal = Journal::default();
+    let own = journal.clone();
+    let start = move || Parent::start((None, own.clone())).name("parent");
+    let supervisor = Supervisor::builder().child(ChildSpec::new("parent", start));
+    supervisor.start().await.unwrap();
 
-        let parent = node.local().whereis("parent").unwrap();
-        Parent::at(parent).fail_after(SECOND).unwrap();
-        for _ in 0..100 {
-            let child = Child::start((Way::Name, journal.clone())).owned_by(parent);
-            child.await.unwrap().report().unwrap();
-        }
-        let began = Instant::now();
-        node.local().ended(parent).await;
-        assert!(began.elapsed() < SECOND * 2, "{:?}", began.elapsed());
-        assert_eq!(journal.count("child", Event::Terminated), 101);
-        node.stop().await;
+    let parent = node.local().whereis("parent").unwrap();
+    Parent::at(parent).fail_after(SECOND).unwrap();
+    for _ in 0..100 {
+        let child = Child::start((Way::Name, journal.clone())).owned_by(parent);
+        child.await.unwrap().report().unwrap();
     }
+    let began = Instant::now();
+    node.local().ended(parent).await;
+    assert!(began.elapsed() < SECOND * 2, "{:?}", began.elapsed());
+    assert_eq!(journal.count("child", Event::Terminated), 101);
+    node.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -146,8 +141,7 @@ async fn calls_do_not_wait_in_the_kept_mailbox_of_the_parent() {
     let journal = Journal::default();
     let own = journal.clone();
     let start = move || Parent::start((Some(Way::Name), own.clone())).name("parent");
-    let supervisor = Supervisor::builder().keep_mailboxes();
-    let supervisor = supervisor.child(ChildSpec::new("parent", start));
+    let supervisor = Supervisor::builder().child(ChildSpec::new("parent", start));
     supervisor.start().await.unwrap();
 
     let fail = || Parent::at("parent").fail_after(MILLISECOND).unwrap();

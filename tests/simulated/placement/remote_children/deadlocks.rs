@@ -89,7 +89,6 @@ async fn contract_c96_the_log_names_a_deadlock_between_a_child_and_its_superviso
         ("init", local(Asks::InInit), 2),
         ("grandchild", Supervisor::builder().child(nested), 3),
         ("terminate", local(Asks::InTerminate), 2),
-        ("kept", local(Asks::InTerminate).keep_mailboxes(), 2),
         ("terminate_child", local(Asks::ToBeStopped), 2),
         ("remote init", remote(Asks::InInit, "b"), 2),
         ("remote init on the same node", remote(Asks::InInit, "a"), 2),
