@@ -126,89 +126,131 @@ impl Restoring {
     }
 }
 
-async fn host(net: &TestCluster, node: &str) {
-    net.open_store(node).await.unwrap();
-    net.run_on(node, Movable::host(())).await.unwrap();
-    net.run_on(node, Stored::host(())).await.unwrap();
-    net.run_on(node, Restoring::host(())).await.unwrap();
-    let child = ChildSpec::new("bell", || Child::start(0));
-    let children = DistributedSupervisor::builder("children").child(child);
-    net.run_on(node, children.start()).await.unwrap();
+#[derive(Clone, Copy)]
+enum Kind {
+    Movable,
+    Stored,
+    Child,
+    Restoring,
 }
 
-/// Returns a cluster in which "a" is the only host, and "d" makes the calls.
-async fn running() -> TestCluster {
-    let net = cluster(4).await;
-    host(&net, "a").await;
-    sleep(secs(5)).await;
-    net
+/// A cluster with servers of one kind. The node "d" makes the calls.
+struct Bells {
+    net: TestCluster,
+    kind: Kind,
 }
 
-async fn deploy(net: &TestCluster, old: &str, new: &str) {
-    host(net, new).await;
-    net.stop(old).await;
-    sleep(secs(2)).await;
+impl Bells {
+    /// Makes "a" the only host.
+    async fn start(kind: Kind) -> Self {
+        let net = cluster(4).await;
+        let bells = Self { net, kind };
+        bells.host("a").await;
+        sleep(secs(5)).await;
+        bells
+    }
+
+    async fn host(&self, node: &str) {
+        let net = &self.net;
+        match self.kind {
+            Kind::Movable => _ = net.run_on(node, Movable::host(())).await.unwrap(),
+            Kind::Restoring => _ = net.run_on(node, Restoring::host(())).await.unwrap(),
+            Kind::Stored => {
+                net.open_store(node).await.unwrap();
+                net.run_on(node, Stored::host(())).await.unwrap();
+            }
+            Kind::Child => {
+                let child = ChildSpec::new("bell", || Child::start(0));
+                let children = DistributedSupervisor::builder("children").child(child);
+                net.run_on(node, children.start()).await.unwrap();
+            }
+        }
+    }
+
+    async fn deploy(&self, old: &str, new: &str) {
+        self.host(new).await;
+        self.net.stop(old).await;
+        sleep(secs(2)).await;
+    }
+
+    async fn set(&self, tone: u32) {
+        let call = async {
+            match self.kind {
+                Kind::Movable | Kind::Restoring => Movable::of(1).set(tone).await,
+                Kind::Stored => Stored::of(1).set(tone).await,
+                Kind::Child => Child::at(Global("children/bell")).set(tone).await,
+            }
+        };
+        self.net.run_on("d", call).await.unwrap();
+    }
+
+    async fn take(&self) -> Vec<u32> {
+        let call = async {
+            match self.kind {
+                Kind::Movable | Kind::Restoring => Movable::of(1).take().await,
+                Kind::Stored => Stored::of(1).take().await,
+                Kind::Child => Child::at(Global("children/bell")).take().await,
+            }
+        };
+        self.net.run_on("d", call).await.unwrap()
+    }
 }
 
-/// Sets a timer in each kind of server.
-async fn set_all(net: &TestCluster, tone: u32) {
-    net.run_on("d", async {
-        Movable::of(1).set(tone).await.unwrap();
-        Stored::of(1).set(tone).await.unwrap();
-        Child::at(Global("children/bell")).set(tone).await.unwrap();
-    })
-    .await;
-}
-
-async fn take_all(net: &TestCluster) -> [Vec<u32>; 3] {
-    net.run_on("d", async {
-        [
-            Movable::of(1).take().await.unwrap(),
-            Stored::of(1).take().await.unwrap(),
-            Child::at(Global("children/bell")).take().await.unwrap(),
-        ]
-    })
-    .await
-}
-
-#[tokio::test(start_paused = true)]
-async fn c101_a_timer_moves_with_the_state_and_fires_once() {
+async fn check_timers_move_and_fire_once(kind: Kind) {
     let (log, _guard) = Log::start();
-    let net = running().await;
-    set_all(&net, 1).await;
-    set_all(&net, 2).await;
+    let bells = Bells::start(kind).await;
+    bells.set(1).await;
+    bells.set(2).await;
     let due = tokio::time::Instant::now() + DELAY;
-    deploy(&net, "a", "b").await;
-    set_all(&net, 1).await;
-    deploy(&net, "b", "c").await;
+    bells.deploy("a", "b").await;
+    bells.set(1).await;
+    bells.deploy("b", "c").await;
 
     tokio::time::sleep_until(due - secs(1)).await;
-    assert_eq!(take_all(&net).await, [[0; 0]; 3]);
+    assert_eq!(bells.take().await, [0; 0]);
     sleep(secs(2)).await;
-    assert_eq!(take_all(&net).await, [[1, 2]; 3]);
+    assert_eq!(bells.take().await, [1, 2]);
     sleep(DELAY * 2).await;
-    assert_eq!(take_all(&net).await, [[1]; 3]);
+    assert_eq!(bells.take().await, [1]);
     assert_eq!(log.lines("casts_unhandled"), [""; 0]);
 }
 
 #[tokio::test(start_paused = true)]
+async fn c101_a_timer_moves_with_a_movable_entity() {
+    check_timers_move_and_fire_once(Kind::Movable).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn c101_a_timer_moves_with_a_durable_entity() {
+    check_timers_move_and_fire_once(Kind::Stored).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn c101_a_timer_moves_with_a_distributed_child() {
+    check_timers_move_and_fire_once(Kind::Child).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_timer_waits_with_its_state_while_there_is_no_host() {
-    let net = running().await;
-    set_all(&net, 1).await;
-    net.stop("a").await;
-    sleep(secs(5)).await;
-    host(&net, "b").await;
-    sleep(DELAY + secs(5)).await;
-    assert_eq!(take_all(&net).await, [[1]; 3]);
+    for kind in [Kind::Movable, Kind::Stored, Kind::Child] {
+        let bells = Bells::start(kind).await;
+        bells.set(1).await;
+        bells.net.stop("a").await;
+        sleep(secs(5)).await;
+        bells.host("b").await;
+        sleep(DELAY + secs(5)).await;
+        assert_eq!(bells.take().await, [1]);
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn c101_a_timer_that_the_program_sets_again_fires_once() {
     let (log, _guard) = Log::start();
-    let net = running().await;
+    let bells = Bells::start(Kind::Restoring).await;
+    let net = &bells.net;
     net.run_on("d", Restoring::of(1).set(true)).await.unwrap();
-    deploy(&net, "a", "b").await;
-    deploy(&net, "b", "c").await;
+    bells.deploy("a", "b").await;
+    bells.deploy("b", "c").await;
     sleep(DELAY).await;
     assert_eq!(net.run_on("d", Restoring::of(1).rings()).await, Ok(1));
     assert_eq!(log.lines(LOST), [""; 0]);
@@ -217,18 +259,20 @@ async fn c101_a_timer_that_the_program_sets_again_fires_once() {
 #[tokio::test(start_paused = true)]
 async fn a_timer_that_the_start_could_have_set_again_is_logged() {
     let (log, _guard) = Log::start();
-    let net = running().await;
+    let bells = Bells::start(Kind::Restoring).await;
+    let net = &bells.net;
     net.run_on("d", Restoring::of(1).set(false)).await.unwrap();
-    deploy(&net, "a", "b").await;
+    bells.deploy("a", "b").await;
     assert_eq!(log.lines(LOST).len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn c101_a_timer_that_the_program_could_cancel_stays_behind_and_is_logged() {
     let (log, _guard) = Log::start();
-    let net = running().await;
+    let bells = Bells::start(Kind::Movable).await;
+    let net = &bells.net;
     net.run_on("d", Movable::of(1).reset(1)).await.unwrap();
-    deploy(&net, "a", "b").await;
+    bells.deploy("a", "b").await;
     net.run_on("d", Movable::of(1).reset(2)).await.unwrap();
     sleep(DELAY * 2).await;
     assert_eq!(net.run_on("d", Movable::of(1).take()).await, Ok(vec![2]));
@@ -238,10 +282,11 @@ async fn c101_a_timer_that_the_program_could_cancel_stays_behind_and_is_logged()
 #[tokio::test(start_paused = true)]
 async fn a_loop_that_a_skipped_field_guards_does_not_tick_twice() {
     for wait in [secs(0), DELAY * 2] {
-        let net = running().await;
+        let bells = Bells::start(Kind::Movable).await;
+        let net = &bells.net;
         let bell = Movable::of(1);
         net.run_on("d", bell.ensure_ticking()).await.unwrap();
-        deploy(&net, "a", "b").await;
+        bells.deploy("a", "b").await;
         sleep(wait).await;
         net.run_on("d", bell.ensure_ticking()).await.unwrap();
         net.run_on("d", bell.take()).await.unwrap();

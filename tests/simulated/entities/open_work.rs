@@ -111,9 +111,16 @@ async fn host(net: &TestCluster, node: &str) {
     net.open_store(node).await.unwrap();
     net.run_on(node, Movable::host(())).await.unwrap();
     net.run_on(node, Stored::host(())).await.unwrap();
-    let children = DistributedSupervisor::builder("children")
-        .child(ChildSpec::new("movable", || Child::start(0)))
-        .child(ChildSpec::new("plain", || Plain::start(0)));
+    let mut children = DistributedSupervisor::builder("children");
+    for number in 0..WAYS.len() {
+        children = children
+            .child(ChildSpec::new(format!("movable {number}"), || {
+                Child::start(0)
+            }))
+            .child(ChildSpec::new(format!("plain {number}"), || {
+                Plain::start(0)
+            }));
+    }
     net.run_on(node, children.start()).await.unwrap();
 }
 
@@ -137,24 +144,28 @@ async fn deploy(net: &TestCluster) {
 #[tokio::test(start_paused = true)]
 async fn c101_a_move_lets_late_replies_finish() {
     let (log, _guard) = Log::start();
-    for way in WAYS {
-        let net = running().await;
-        let time = millis(1_500);
-        let calls = net.run_on("c", async {
-            let movable = Movable::of(1);
-            let stored = Stored::of(1);
-            let child = Child::at(Global("children/movable"));
-            let plain = Plain::at(Global("children/plain"));
-            tokio::join!(
-                movable.ask(way, time),
-                stored.ask(way, time),
-                child.ask(way, time),
-                plain.ask(way, time),
-            )
-        });
-        let (answers, ()) = tokio::join!(calls, deploy(&net));
+    let net = running().await;
+    let time = millis(1_500);
+    let ask_all = |number: usize| async move {
+        let way = WAYS[number];
+        let movable = Movable::of(number as u64);
+        let stored = Stored::of(number as u64);
+        let child_name = format!("children/movable {number}");
+        let child = Child::at(Global(child_name.as_str()));
+        let plain_name = format!("children/plain {number}");
+        let plain = Plain::at(Global(plain_name.as_str()));
+        let answers = tokio::join!(
+            movable.ask(way, time),
+            stored.ask(way, time),
+            child.ask(way, time),
+            plain.ask(way, time),
+        );
         assert_eq!(answers, (Ok(()), Ok(()), Ok(()), Ok(())), "{way:?}");
-    }
+    };
+    let calls = net.run_on("c", async {
+        tokio::join!(ask_all(0), ask_all(1), ask_all(2), ask_all(3))
+    });
+    tokio::join!(calls, deploy(&net));
     assert_eq!(log.lines("must leave its node"), [""; 0]);
 }
 
@@ -184,7 +195,7 @@ async fn c101_a_join_lets_the_late_replies_to_local_callers_finish() {
 #[tokio::test(start_paused = true)]
 async fn c101_a_move_keeps_the_results_of_cast_when() {
     let net = running().await;
-    let child = Child::at(Global("children/movable"));
+    let child = Child::at(Global("children/movable 0"));
     net.run_on("c", async {
         for key in 0..20 {
             Movable::of(key)
