@@ -211,7 +211,11 @@ async fn start(
         let state = match opened {
             Ok(Opened::State(state)) => {
                 drop(args);
-                server.resume(state)
+                let state = server.resume(state);
+                if let Some(clients) = server.pending_work().clients.get() {
+                    clients.handle_loaded();
+                }
+                state
             }
             Ok(Opened::NoState) => {
                 let (init, hook) = server.init(args);

@@ -32,6 +32,11 @@ impl Lobby {
         self.visits
     }
 
+    #[call]
+    const fn visits(&self) -> u32 {
+        self.visits
+    }
+
     #[presence]
     fn close_if_empty(&mut self, cx: &mut Context<Self>) {
         if cx.has_all_connections() && cx.connections().is_empty() {
@@ -159,5 +164,21 @@ async fn a_room_whose_last_client_leaves_by_itself_sees_that_at_once() {
     host(&net, "a").await;
     drop(enter(&net, "b").await);
     sleep(SECOND).await;
+    assert!(!is_stored(&net, "a").await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn c101_a_room_that_a_call_starts_after_a_restart_waits_for_its_clients() {
+    let net = cluster(1).await;
+    host(&net, "a").await;
+    let _lobby = enter(&net, "a").await;
+    net.stop("a").await;
+    net.start("a").await;
+    host(&net, "a").await;
+
+    assert_eq!(net.run_on("a", Lobby::of(1_u32).visits()).await, Ok(1));
+    sleep(SHORT).await;
+    assert!(is_stored(&net, "a").await);
+    sleep(LONG).await;
     assert!(!is_stored(&net, "a").await);
 }

@@ -26,6 +26,9 @@ pub(crate) trait AnyClients: Any + Send + Sync {
     /// Removes the client that has left. Returns `false` if the monitor is one of the program.
     fn handle_down(&self, down: &Down) -> bool;
 
+    /// Records that the server has loaded its state. Nothing stores whether it had clients before.
+    fn handle_loaded(&self);
+
     /// Returns `None` if the timer is one of the program.
     fn handle_timer(&self, timer: TimerRef) -> Option<OnTimer>;
 
@@ -227,6 +230,13 @@ impl<L: Ord + Clone + Wire> AnyClients for Mutex<Clients<L>> {
         }
         clients.update(removal == Removal::Label);
         true
+    }
+
+    fn handle_loaded(&self) {
+        let mut clients = self.lock();
+        let now = Instant::now().into_std();
+        clients.presence.lock().handle_cut(now);
+        clients.update(false);
     }
 
     fn handle_timer(&self, timer: TimerRef) -> Option<OnTimer> {

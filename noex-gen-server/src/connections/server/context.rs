@@ -181,7 +181,8 @@ impl<S: GenServer + HasConnections> Context<S> {
     ///
     /// An *empty* list needs more evidence. It does not count as complete while this node shuts
     /// down, nor for 25 s after clients were cut off by a move, a restart, or the shutdown or loss of
-    /// their node. The `#[presence]` handler runs again if the list is still empty after that time.
+    /// their node, nor for 25 s after the state was loaded from the store. The `#[presence]` handler
+    /// runs again if the list is still empty after that time.
     ///
     /// # Examples
     /// See [`push`](Self::push).
