@@ -124,3 +124,23 @@ async fn c101_keys_that_fail_to_start_delay_no_stop_and_take_their_casts_along()
         assert_eq!(handled(key), Vec::from_iter(0..5));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn c101_calls_start_a_key_that_has_long_been_failing_once_a_second() {
+    let net = with_hosts(&["b"]).await;
+    cast(&net, "a", 0, 100, 0).await;
+    sleep(secs(120)).await;
+
+    let inits = INITS.get();
+    let calls = (0..100).map(async |number| {
+        sleep(secs(5) / 100 * number).await;
+        Meter::of(0_u64).read().await
+    });
+    let results = net.run_on("a", futures_util::future::join_all(calls)).await;
+    assert!(results.iter().all(Result::is_err));
+    assert!(INITS.get() - inits <= 7, "{}", INITS.get() - inits);
+
+    IS_DOWN.set(false);
+    net.run_on("a", Meter::of(0_u64).read()).await.unwrap();
+    assert_eq!(handled(0), Vec::from_iter(0..100));
+}

@@ -10,11 +10,15 @@ use crate::start_limits::{FAILED_STARTS_MAX, RESTART_DELAY_MIN, init_timeout, re
 /// start too, so [`FAILED_STARTS_MAX`] alone could be reached at once.
 const FAILING_TIME_MAX: Duration = Duration::from_secs(50);
 
+/// The least delay after a failed start of an overdue key. Each start moves all of its casts twice.
+const OVERDUE_DELAY_MIN: Duration = Duration::from_secs(1);
+
 /// The starts of a key, since it has last handled a message.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Failures {
     count: u32,
     since: Option<Instant>,
+    last: Option<Instant>,
     slow_inits: u32,
 }
 
@@ -43,6 +47,7 @@ impl Failures {
             Cause::Itself => {
                 let delay = restart_delay(self.count);
                 self.since.get_or_insert(now);
+                self.last = Some(now);
                 self.count = self.count.saturating_add(1);
                 if self.overdue_since(now).is_some() {
                     return Mailbox::CastsBuffered(now + delay);
@@ -62,6 +67,14 @@ impl Failures {
     pub(crate) fn overdue_since(self, now: Instant) -> Option<Instant> {
         self.since
             .filter(|since| self.count >= FAILED_STARTS_MAX && now >= *since + FAILING_TIME_MAX)
+    }
+
+    /// Returns the time to which a call brings the next start forward.
+    pub(crate) fn start_for_call(self, now: Instant) -> Instant {
+        match self.last {
+            Some(last) if self.overdue_since(now).is_some() => now.max(last + OVERDUE_DELAY_MIN),
+            Some(_) | None => now,
+        }
     }
 
     pub(crate) const fn init_timeout(self) -> Duration {

@@ -341,13 +341,14 @@ fn queue_for_waiting(
     }
 
     let is_open = slot.is_open();
+    let failures = slot.failures.get(&held.to.key).copied().unwrap_or_default();
     let waiting = slot
         .waiting
         .entry(held.to.key.clone())
         .or_insert_with(|| WaitingKey::empty(step));
     if held.mail.is_call() && is_open && matches!(step, Step::Ready(_)) {
         // A caller does not wait for the back-off after a failed start.
-        waiting.step = Step::Ready(now());
+        waiting.step = Step::Ready(failures.start_for_call(now()));
     }
     if let Some(entry) = &waiting.line_entry {
         entry.add_message(room::waiting_call(entities, &held));
