@@ -110,13 +110,6 @@ impl LocalNode {
         }
     }
 
-    /// Waits until `pid`, which was asked to stop, makes no progress or has ended.
-    #[doc(hidden)]
-    pub async fn until_stalled(&self, pid: Pid) {
-        let mut watch = self.watch_stop(None, pid, StopRule::Progress).unhurried();
-        watch.ends_in_time().await;
-    }
-
     /// Returns the servers in a handler that may be asked to stop after `pid`, with their counts.
     fn busy_servers(&self, pid: Pid) -> Vec<(Pid, u64)> {
         let processes = if self.is_draining() {
