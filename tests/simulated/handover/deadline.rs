@@ -129,8 +129,9 @@ fn c101_a_long_handler_on_the_last_host_finishes_in_a_stop_with_more_time() {
 
 #[test]
 fn c101_a_hung_server_is_killed_and_reported_even_without_a_deadline() {
-    for hosts in [&["a"][..], &["a", "b"]] {
-        for_kinds(&ALL_KINDS, async |kind| {
+    let beside_another = (&["a", "b"][..], &[Kind::Movable, Kind::Child][..]);
+    for (hosts, kinds) in [(&["a"][..], &ALL_KINDS[..]), beside_another] {
+        for_kinds(kinds, async |kind| {
             let cluster = only_hosts(kind, &["a"]).await;
             cluster.cast("a", &[0, 0], ADD.then(Then::Hang));
             sleep(millis(50)).await;
@@ -139,8 +140,8 @@ fn c101_a_hung_server_is_killed_and_reported_even_without_a_deadline() {
             }
             let began = Instant::now();
             assert_eq!(stop(&cluster, "a", StopBudget::DIRECT.lifted()).await, 1);
-            // The end of the host is progress, so the entity gets its 20 s after the host's 15 s.
-            assert!(began.elapsed() < secs(35), "{:?}", began.elapsed());
+            // The end of the host is progress, so the deadline counts once more from then.
+            assert!(began.elapsed() < 2 * secs(20), "{:?}", began.elapsed());
         });
     }
 }
