@@ -64,6 +64,20 @@ impl LocalNode {
             .is_some_and(|process| process.relations().lock().has_watcher(watcher, monitor))
     }
 
+    /// Returns `true` if `process` has a monitor in either direction or a link besides that to its
+    /// parent, or has ever had a cluster-wide name, joined a group or watched one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_ties(&self, process: Pid) -> bool {
+        let Some(process) = self.process(process) else {
+            return false;
+        };
+        let parent = process.parent();
+        let relations = process.relations().lock();
+        let to_parent = parent.is_some_and(|parent| relations.is_linked_to(parent));
+        relations.is_known || relations.len() > usize::from(to_parent)
+    }
+
     /// Links `process`, which is on this node, with `other`. If either process exits, the other
     /// receives an exit signal. If `other` is not running, `process` receives an exit signal with
     /// [`ExitReason::NoProcess`].
@@ -268,9 +282,12 @@ impl LocalNode {
             self.announce_end(pid, observers.map(|observer| observer.creation()));
         }
 
-        if *reason == ExitReason::Normal && process.is_server() {
+        // On a running node, a restart can follow `Shutdown`, and need the names of the children.
+        let is_graceful = *reason == ExitReason::Normal
+            || (*reason == ExitReason::Shutdown && self.is_stopping_processes());
+        if is_graceful && process.is_server() {
             for other in &notifications.links {
-                self.stop_linked_child(pid, *other);
+                self.stop_linked_child(pid, *other, reason);
             }
         }
         for (watcher, monitor) in notifications.watchers {
@@ -295,8 +312,9 @@ impl LocalNode {
         is_taken
     }
 
-    /// Asks `other` to stop if it is a child server of `parent`, and would ignore its normal exit.
-    fn stop_linked_child(&self, parent: Pid, other: Pid) {
+    /// Asks `other` to stop if it is a child server of `parent`, and does not trap exits. The
+    /// request replaces the exit signal.
+    fn stop_linked_child(&self, parent: Pid, other: Pid, reason: &ExitReason) {
         let Some(child) = self.process(other) else {
             return;
         };
@@ -309,7 +327,8 @@ impl LocalNode {
         drop(relations);
         if is_tied {
             child.mailbox().mark_lost_parent();
-            child.post(Info::Stop(ExitReason::Normal));
+            self.relate(&*child, parent, |relations| relations.unlink(parent));
+            child.post(Info::Stop(reason.clone()));
         }
     }
 

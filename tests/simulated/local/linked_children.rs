@@ -129,3 +129,22 @@ async fn a_stopping_node_waits_for_such_a_child_unless_it_hangs() {
     assert_eq!(*done.lock(), ["work", "terminate"]);
     assert!(began.elapsed() < 7 * SECOND, "{:?}", began.elapsed());
 }
+
+#[tokio::test(start_paused = true)]
+async fn c101_linked_children_and_theirs_stop_gracefully_when_their_node_stops() {
+    let node = Node::start_local().await;
+    let done = Done::default();
+    let parent = Agent::start(|| ()).await.unwrap();
+    let child = helper_of(parent.pid(), &done).await;
+    let grandchild = helper_of(child.pid(), &done).await;
+    child.work(SECOND).unwrap();
+    grandchild.work(2 * SECOND).unwrap();
+    for _ in 0..3 {
+        helper_of(parent.pid(), &done).await.hang().unwrap();
+    }
+
+    let began = Instant::now();
+    node.stop().await;
+    assert_eq!(*done.lock(), ["work", "terminate", "work", "terminate"]);
+    assert!(began.elapsed() < 8 * SECOND, "{:?}", began.elapsed());
+}
