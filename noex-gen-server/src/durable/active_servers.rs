@@ -1,6 +1,7 @@
 //! `ActiveServers`: shows the timers, tasks and streams of running durable servers to their node.
 
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use noex_core::call::{Moment, OwedReplies};
 use noex_core::sorted::SortedMap;
@@ -9,6 +10,9 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::context::pending_work::PendingWork;
+
+/// An entity that gets messages more often than this is in use, and never stops early.
+const IDLE_TIME_MIN: Duration = Duration::from_secs(10);
 
 /// The plain timers, tasks and streams of a running durable server. A server that has any is
 /// [active](crate::lifecycle::ending::Activity::Active).
@@ -49,10 +53,12 @@ impl IdleEarly {
         }
     }
 
-    /// Returns `true` if `server` has an idle timeout, has handled no message since the request was
-    /// made, and has no work or reply that a stop would end.
+    /// Returns `true` if `server` has an idle timeout, has handled no message since well before the
+    /// request was made, and has no work, reply, group, monitor or link that a stop would end.
     pub(crate) fn applies_to(self, node: &LocalNode, server: Pid, work: &PendingWork) -> bool {
-        work.idle_since().is_some_and(|since| since <= self.at)
+        work.idle_since()
+            .is_some_and(|since| since + IDLE_TIME_MIN <= self.at)
+            && !node.has_ties(server)
             && work.own_work(node) == OwnWork::None
             && OwedReplies::of(node, server, self.moment).count(node) == 0
     }

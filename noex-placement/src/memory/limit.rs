@@ -57,8 +57,9 @@ noex_core::exit_reason_from!(MemoryLimitError);
 
 impl MemoryLimit {
     /// The default. In a container with a memory limit, the node stops idle durable entities before
-    /// their idle timeout to stay below 80 % of it. The node only stops entities that this timeout
-    /// would stop anyway, delays no start, and refuses no call.
+    /// their idle timeout to stay below 80 % of it. It only stops entities that have had no
+    /// message for 10 s, and have no client, plain timer, task, stream, group, monitor or link. It
+    /// delays no start, and refuses no call.
     pub const AUTO: Self = Self(Amount::Auto);
 
     /// No limit.

@@ -35,6 +35,9 @@ const UNLIMITED_PAUSE: Duration = Duration::from_secs(1);
 /// How long an entity that has declined an early idle stop is not asked again.
 const DECLINED_TIME: Duration = Duration::from_secs(10);
 
+/// How long one request for early idle stops is used. Each new one causes a scan of all open calls.
+const REQUEST_TIME: Duration = Duration::from_millis(100);
+
 /// A start that has no claim after this time is *blocked*.
 const CLAIM_TIME: Duration = Duration::from_millis(250);
 
@@ -194,6 +197,8 @@ struct Watch {
     scans_until: Instant,
     /// For each type, how far it is behind its part of the stops.
     debts: Vec<isize>,
+    /// The latest request for early idle stops, with the time at which it was made.
+    request: Option<(Instant, IdleEarly)>,
     pause: Duration,
 }
 
@@ -214,6 +219,7 @@ impl Watch {
             entries: VecDeque::new(),
             scans_until: now(),
             debts: Vec::new(),
+            request: None,
             pause: PAUSE_MIN,
         }
     }
@@ -299,7 +305,8 @@ impl Watch {
         capacity.measured(self.used, self.gauge.total(), &census, self.demand, now);
 
         let stops = capacity.stops(&census, 0).min(STOPS_MAX);
-        let request = IdleEarly::now();
+        self.request = self.request.filter(|(at, _)| now < *at + REQUEST_TIME);
+        let (_, request) = *self.request.get_or_insert_with(|| (now, IdleEarly::now()));
         let mut stopped = 0;
         while stopped < stops
             && self

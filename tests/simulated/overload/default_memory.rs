@@ -38,6 +38,11 @@ impl Desk {
     }
 
     #[call]
+    fn prepare(&mut self) {
+        self.is_prepared = true;
+    }
+
+    #[call]
     fn plan(&mut self, cx: &mut Context<Self>) {
         self.is_prepared = true;
         cx.cast_after(secs(100), DeskCast::Answer);
@@ -90,9 +95,9 @@ async fn host(gauge: fn(Arc<Heap>) -> Arc<dyn MemoryGauge>) -> TestCluster {
 
 #[tokio::test(start_paused = true)]
 async fn c101_idle_entities_do_not_fill_a_container() {
-    for pause in [millis(20), millis(2)] {
+    for pause in [secs(1), millis(400)] {
         let net = host(|heap| heap).await;
-        assert_eq!(crawl(&net, 0..400, pause).await, 0);
+        assert_eq!(crawl(&net, 0..250, pause).await, 0);
         assert_healthy(&net, "a");
         assert!(running(&net, "a") > 40, "{}", running(&net, "a"));
         let limit = enforced_memory_limit(net.node("a").local());
@@ -125,7 +130,7 @@ async fn c101_the_default_limit_only_stops_entities_that_would_go_idle() {
     let _other_memory = Allocation::new(net.node("a").local(), TOTAL);
     let desk = Desk::of(3_u64);
     let crawl_and_answer = async {
-        assert_eq!(crawl(&net, 0..200, millis(100)).await, 0);
+        assert_eq!(crawl(&net, 0..100, millis(500)).await, 0);
         assert!(running(&net, "a") < 50, "{}", running(&net, "a"));
         desk.answer().unwrap();
     };
@@ -147,4 +152,29 @@ async fn outside_of_a_container_the_default_stops_nothing() {
     sleep(secs(5)).await;
     assert_eq!(running(&net, "a"), 150);
     assert_eq!(enforced_memory_limit(net.node("a").local()), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn c101_the_default_limit_spares_entities_with_a_group_a_monitor_or_regular_calls() {
+    let net = host(|heap| heap).await;
+    let _current = net.node("a").enter();
+    let node = net.node("a").local().clone();
+    let mut pids = Vec::new();
+    for key in 0..5_u64 {
+        Desk::of(key).prepare().await.unwrap();
+        pids.push(Desk::of(key).locate().await.unwrap().pid());
+    }
+    Group("desks").join(pids[0]).unwrap();
+    node.monitor(pids[1], pids[2]);
+
+    let _other_memory = Allocation::new(&node, TOTAL);
+    let call_regularly = async {
+        for _ in 0..20 {
+            sleep(secs(5)).await;
+            assert_eq!(Desk::of(3_u64).is_prepared().await, Ok(true));
+        }
+    };
+    tokio::join!(crawl(&net, 0..200, millis(500)), call_regularly);
+    let alive = Vec::from_iter(pids.iter().map(|pid| node.is_alive(*pid)));
+    assert_eq!(alive, [true, true, true, true, false]);
 }
