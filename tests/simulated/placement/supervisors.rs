@@ -416,7 +416,8 @@ async fn a_full_mailbox_slows_down_its_senders_on_other_nodes_and_loses_nothing(
 #[tokio::test(start_paused = true)]
 async fn a_child_that_is_killed_because_of_its_backlog_is_reported() {
     let node = Node::start_local().await;
-    let child = ChildSpec::new("slow", || Slow::start(()).name(Global("slow")));
+    let child = ChildSpec::new("slow", || Slow::start(()).name(Global("slow")))
+        .shutdown(Shutdown::After(Duration::from_secs(5)));
     let supervisor = Supervisor::builder().child(child).start().await.unwrap();
     for _ in 0..100 {
         Global("slow").work().unwrap();
