@@ -124,6 +124,9 @@ pub(crate) struct LastKind(AtomicU8);
 /// The bit of a [`LastKind`] that is set while the message is being handled.
 const HANDLING: u8 = 0x80;
 
+/// The bit that is set once the process has waited for a message, until it takes one.
+const IDLE: u8 = 0x40;
+
 impl LastKind {
     pub(crate) const fn none() -> Self {
         Self(AtomicU8::new(0))
@@ -152,7 +155,12 @@ impl LastKind {
     #[inline]
     pub(crate) fn set_idle(&self) {
         let kind = self.0.load(Ordering::Relaxed) & !HANDLING;
-        self.0.store(kind, Ordering::Relaxed);
+        self.0.store(kind | IDLE, Ordering::Relaxed);
+    }
+
+    /// Returns `true` if the process has never asked for a message.
+    pub(crate) fn is_starting(&self) -> bool {
+        self.0.load(Ordering::Relaxed) == 0
     }
 
     pub(crate) fn is_handling(&self) -> bool {
@@ -160,7 +168,7 @@ impl LastKind {
     }
 
     pub(crate) fn get(&self) -> Option<MessageKind> {
-        let number = usize::from(self.0.load(Ordering::Relaxed) & !HANDLING);
+        let number = usize::from(self.0.load(Ordering::Relaxed) & !(HANDLING | IDLE));
         number
             .checked_sub(1)
             .and_then(|index| KINDS.get(index).copied())

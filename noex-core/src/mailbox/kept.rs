@@ -4,6 +4,7 @@
 
 use std::mem;
 use std::num::NonZeroUsize;
+use std::sync::Arc;
 
 use super::items::{AnyItems, Items};
 use super::positions::Positions;
@@ -23,6 +24,9 @@ pub(super) struct Restart {
     inherited: u64,
     /// The messages that the child has sent to itself, also through its tasks and linked children.
     own: Positions,
+    /// The inherited names that the start of this process has not registered yet.
+    unclaimed: Vec<Arc<str>>,
+    /// Only counts until the process first asks for a message.
     refuses_calls: bool,
 }
 
@@ -32,6 +36,7 @@ impl Restart {
             pid,
             inherited: 0,
             own: Positions::default(),
+            unclaimed: Vec::new(),
             refuses_calls: false,
         })
     }
@@ -42,14 +47,14 @@ impl State {
     pub(super) fn restart(&mut self) -> Option<&mut Restart> {
         self.control.as_mut()?.restart.as_deref_mut()
     }
-
-    #[inline]
-    pub(super) fn refuses_calls(&mut self) -> bool {
-        self.restart().is_some_and(|restart| restart.refuses_calls)
-    }
 }
 
 impl Header {
+    #[inline]
+    pub(super) fn refuses_calls(&self, state: &mut State) -> bool {
+        state.restart().is_some_and(|restart| restart.refuses_calls) && self.last_kind.is_starting()
+    }
+
     /// Records the sender of a message that joins `queued` items.
     #[inline]
     pub(super) fn note_sender(&self, state: &mut State, queued: usize) {
@@ -81,6 +86,14 @@ impl AnyMailbox<'_> {
     pub(crate) fn kept_or_else(&self, create: &dyn Fn() -> KeptMailbox) -> KeptMailbox {
         let state = &mut self.locked.lock().state;
         state.control().kept.get_or_insert_with(create).clone()
+    }
+
+    /// Shows the names that a restarted child has inherited and not registered again.
+    pub(crate) fn with_unclaimed_names<R>(
+        &self,
+        change: impl FnOnce(&mut Vec<Arc<str>>) -> R,
+    ) -> Option<R> {
+        Some(change(&mut self.locked.lock().state.restart()?.unclaimed))
     }
 
     /// Drops the way to the successor if that `is_unshared`, unless the child was restarted.

@@ -201,7 +201,7 @@ impl AnyMailbox<'_> {
         header.report_capacity(&message);
 
         let mut locked = self.locked.lock();
-        if locked.state.sealed || (message.is_call() && locked.state.refuses_calls()) {
+        if locked.state.sealed || (message.is_call() && header.refuses_calls(&mut locked.state)) {
             return Err(PushError::Closed(message));
         }
         if message.protocol() == Encoded::WAKE_UP_PROTOCOL && has_wake_up(&locked.items) {
@@ -326,7 +326,7 @@ impl Header {
         queued: usize,
         if_full: IfFull<'_>,
     ) -> Admission {
-        if state.sealed || (kind == MessageKind::Call && state.refuses_calls()) {
+        if state.sealed || (kind == MessageKind::Call && self.refuses_calls(state)) {
             return Admission::Closed;
         }
         if self.is_stop_queued() && kind == MessageKind::Cast && self.refuses_late_cast(state) {

@@ -44,6 +44,8 @@ impl LocalNode {
         match self.inner().names.entry(Arc::clone(&name)) {
             // The start of a child registers the names again that it has kept.
             Entry::Occupied(held) if *held.get() == pid && process.mailbox().kept().is_some() => {
+                let claim = |unclaimed: &mut Vec<_>| unclaimed.retain(|other| *other != name);
+                process.mailbox().with_unclaimed_names(claim);
                 Ok(())
             }
             Entry::Occupied(held) => Err(NameError::Taken(*held.get())),
@@ -110,13 +112,31 @@ impl LocalNode {
     /// Moves all local names of `from` to `to`. None of them is free in between.
     pub(crate) fn pass_names(&self, from: &dyn AnyProcess, to: &dyn AnyProcess) {
         let names = from.relations().lock().names();
-        for name in names {
-            if let Some(mut holder) = self.inner().names.get_mut(&name)
+        for name in &names {
+            if let Some(mut holder) = self.inner().names.get_mut(name)
                 && *holder == from.pid()
-                && to.relations().lock().add_name(Arc::clone(&name)).is_ok()
+                && to.relations().lock().add_name(Arc::clone(name)).is_ok()
             {
-                from.relations().lock().remove_name(&name);
+                from.relations().lock().remove_name(name);
                 *holder = to.pid();
+            }
+        }
+        to.mailbox()
+            .with_unclaimed_names(|unclaimed| *unclaimed = names);
+    }
+
+    /// Frees the names that a restarted child has inherited, but has not registered itself.
+    pub(crate) fn free_unclaimed_names(&self, process: &dyn AnyProcess) {
+        let mailbox = process.mailbox();
+        let unclaimed = mailbox.with_unclaimed_names(|unclaimed| unclaimed.clone());
+        for name in unclaimed.unwrap_or_default() {
+            // The entry is locked first, because the child already runs, and can still claim the name.
+            if let Entry::Occupied(held) = self.inner().names.entry(name)
+                && *held.get() == process.pid()
+                && mailbox.with_unclaimed_names(|names| names.contains(held.key())) == Some(true)
+            {
+                process.relations().lock().remove_name(held.key());
+                held.remove();
             }
         }
     }

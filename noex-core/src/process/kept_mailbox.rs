@@ -36,8 +36,6 @@ struct State {
     keep: Keep,
     /// The process that was started last. It may have ended.
     started: Option<Arc<dyn AnyProcess>>,
-    /// Whether that process may still be in its `init`.
-    is_starting: bool,
     /// The process that has taken over its messages and names, and has no task yet.
     next: Option<Arc<dyn AnyProcess>>,
     /// Shows the deadlock detector that `next` waits for the supervisor.
@@ -53,6 +51,8 @@ struct State {
 pub struct LastEnd {
     /// Whether it had got through `init` and the continuations of that.
     pub has_served: bool,
+    /// Whether a kill or an exit signal has ended it.
+    pub is_ended_by_others: bool,
     pub fault: Fault,
 }
 
@@ -103,7 +103,6 @@ impl KeptMailbox {
         Self(Arc::new(Mutex::new(State {
             keep,
             started,
-            is_starting: false,
             next: None,
             wait: None,
             last_end: None,
@@ -150,7 +149,6 @@ impl KeptMailbox {
 
         let mut state = self.0.lock();
         state.started = Some(process);
-        state.is_starting = true;
         state.last_end = None;
         let next = state.next.take();
         let _wait = state.wait.take();
@@ -164,14 +162,15 @@ impl KeptMailbox {
         }
     }
 
-    /// Records that the `init` of the child has returned.
+    /// Records that the `init` of the child has returned. It loses the names that an earlier process
+    /// has registered, and that its start has not.
     pub fn note_started(&self) {
-        let mut state = self.0.lock();
-        state.is_starting = false;
+        let state = self.0.lock();
         if let Some(started) = &state.started
             && state.next.is_none()
         {
             started.mailbox().set_kept(self);
+            started.node().free_unclaimed_names(&**started);
         }
     }
 
@@ -202,13 +201,13 @@ impl KeptMailbox {
         let fault = (keeping.pass_mail)(&*ending, inbox, &*next);
         node.pass_names(&*ending, &*next);
 
-        let has_taken_item = ending.mailbox().header.last_kind.get().is_some();
         let is_ended_by_others = reason.is_none();
         state.wait = ending
             .parent()
             .and_then(|supervisor| next.note_wait_for(supervisor));
         state.last_end = Some(LastEnd {
-            has_served: has_taken_item || (is_ended_by_others && !state.is_starting),
+            has_served: !ending.mailbox().header.last_kind.is_starting(),
+            is_ended_by_others,
             fault: if is_ended_by_others {
                 Fault::Own
             } else {
@@ -224,11 +223,13 @@ impl KeptMailbox {
         self.0.lock().last_end.unwrap_or_default()
     }
 
-    /// Fails the calls that wait for a start of the child, and further ones until it starts or its
-    /// `init` returns. Returns `false` if the child runs.
+    /// Fails the calls that wait for a start of the child, and further ones until the next step of
+    /// that start. Returns `false` if the child runs.
     pub fn refuse_calls(&self) -> bool {
         let state = self.0.lock();
-        let starting = state.started.as_ref().filter(|_| state.is_starting);
+        let is_starting =
+            |started: &&Arc<dyn AnyProcess>| started.mailbox().header.last_kind.is_starting();
+        let starting = state.started.as_ref().filter(is_starting);
         let Some(receiver) = state.next.as_ref().or(starting) else {
             return false;
         };

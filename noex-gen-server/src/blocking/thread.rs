@@ -5,6 +5,7 @@ use std::any::Any;
 use std::thread;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
+use noex_core::call::dropping_state;
 use noex_core::mailbox::Info;
 use noex_core::process::{DroppedReplies, run_as};
 use noex_core::trace::{ProcessSpan, Scope};
@@ -99,7 +100,7 @@ fn work<B: BlockingServer>(
 /// Drops the state, and returns the reply handles that were dropped with it. A panic is only
 /// logged, because the server has already ended.
 fn drop_state<B>(node: &LocalNode, pid: Pid, state: &mut Option<B>) -> DroppedReplies {
-    let (outcome, dropped) = run_as(node, pid, || drop(state.take()));
+    let (outcome, dropped) = run_as(node, pid, || dropping_state(|| drop(state.take())));
     if let Err(panic) = outcome {
         report!(
             error, EventKind::Panicked, %pid, %panic,
@@ -147,7 +148,7 @@ fn perform<B: BlockingServer>(
             // After a failure, the state is dropped later, with a time limit. If `Drop` hung here,
             // the supervisor would never learn of the failure.
             if reason.is_orderly() {
-                *state = None;
+                dropping_state(|| *state = None);
             }
             Flow::Continue
         }

@@ -16,6 +16,7 @@ use noex_supervisor::parts::{Movable, Root, Subtree, WorkerKey};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use super::failing_casts::BufferedCasts;
 use super::table::{courier_of, forward, forward_calls, id_of, kept_on};
 use crate::courier::{CONTROL_SIZE_MAX, Carried, Key, Problem};
 use crate::host::Fate;
@@ -34,6 +35,8 @@ pub(super) struct LocalChild {
     /// How often its `init` has exceeded the time limit.
     pub(super) slow_inits: u32,
     pub(super) failed_starts: u32,
+    /// Set while its casts wait after many failed starts.
+    pub(super) buffered: Option<BufferedCasts>,
     /// Those of a movable child that was asked to stop for a move.
     pub(super) named_children: NamedChildren,
     /// See [`Arrival::undecoded`].
@@ -336,13 +339,18 @@ impl LocalChild {
         self.fail(node, &error, |_| true);
     }
 
-    /// Fails the calls. The casts wait, unless the child has failed to start too often.
+    /// Fails the calls. The casts wait, unless the child has often failed, and the buffer is full.
     pub(super) fn start_failed(&mut self, node: &LocalNode, reason: &ExitReason) {
         self.failed_starts = self.failed_starts.saturating_add(1);
         let error = CallError::Exited(reason.clone());
+        self.fail(node, &error, Mail::is_call);
         if self.failed_starts < FAILED_STARTS_MAX {
-            self.fail(node, &error, Mail::is_call);
-        } else {
+            return;
+        }
+        // The previous count includes most of these casts.
+        drop(self.buffered.take());
+        self.buffered = BufferedCasts::new(node, &self.seats());
+        if self.buffered.is_none() {
             self.fail(node, &error, |_| true);
         }
     }

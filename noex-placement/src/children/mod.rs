@@ -23,6 +23,7 @@ mod factory;
 mod listed;
 mod probation;
 mod local_child;
+mod failing_casts;
 mod table;
 mod kept;
 

@@ -187,6 +187,7 @@ impl Children {
         self.outages.started(child.spec.id());
         let local = child.local();
         local.failed_starts = 0;
+        local.buffered = None;
         local.named_children = NamedChildren::default();
         let keeper = NameKeeper::new(&self.node, item);
         local.subtree.started(&self.node, &keeper, pid);

@@ -14,6 +14,11 @@ const BACKOFF: RestartDelay = RestartDelay {
 /// How long each attempt may fail quickly before a supervisor gives up.
 const PATIENCE: Duration = Duration::from_mins(1);
 
+/// A child that crashes on a message this soon after each start may have caused that message, for
+/// example by subscribing to it. After [`RUSHED_MAX`] such crashes in a row, it waits as long.
+const RUSHED_RUN: Duration = Duration::from_millis(10);
+const RUSHED_MAX: u32 = 100;
+
 #[derive(Debug, Default)]
 pub(super) struct Attempts {
     /// When the supervisor has begun the current restart.
@@ -27,6 +32,8 @@ pub(super) struct Attempts {
     delays: u32,
     /// Since when each attempt has failed quickly.
     failing_since: Option<Instant>,
+    /// The runs in a row that a new message has ended within [`RUSHED_RUN`].
+    rushed: u32,
     is_hopeless: bool,
     is_established: bool,
 }
@@ -64,6 +71,20 @@ impl Attempts {
     pub(super) fn excuse(&mut self, now: Instant) {
         self.end(now);
         self.failing_since = None;
+    }
+
+    /// Records a crash on a message that has arrived since the last one. Returns the delay of the
+    /// restart, which only keeps a loop from using a whole core.
+    pub(super) fn excuse_new_message(&mut self, now: Instant) -> Duration {
+        if self.has_started_before(RUSHED_RUN, now) {
+            self.rushed = 0;
+        }
+        self.excuse(now);
+        if count(&mut self.rushed) < RUSHED_MAX {
+            Duration::ZERO
+        } else {
+            RUSHED_RUN
+        }
     }
 
     /// Records a failure, and returns the default delay of the restart.

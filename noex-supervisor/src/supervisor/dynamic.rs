@@ -259,6 +259,9 @@ pub trait DynamicSupervisorClient: Dest<DynamicSupervisor> + Sync {
     /// Stops and removes the child with the given `pid`. If the child is waiting to be restarted,
     /// pass the pid that it had before it exited.
     ///
+    /// The child first handles its queued messages, and the supervisor does nothing else meanwhile.
+    /// To keep the supervisor free, call `stop` on a transient or temporary child instead.
+    ///
     /// # Errors
     /// Fails with a [`TerminateChildError`].
     fn terminate_child(

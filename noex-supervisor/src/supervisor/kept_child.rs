@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use noex_core::node::StopWatch;
 use noex_core::process::{Keep, KeptMailbox};
-use noex_core::stop_budget::{StopBudget, child_backlog};
+use noex_core::stop_budget::child_backlog;
 use noex_core::{ExitReason, LocalNode, Pid};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
@@ -61,7 +61,7 @@ impl KeptChild {
     }
 
     /// Returns what is left of the child's shutdown time, if that has a limit.
-    pub(super) fn time_to_drain(&self, shutdown: Shutdown) -> Option<Duration> {
+    pub(super) fn time_to_drain(&self, shutdown: Shutdown, patience: Duration) -> Option<Duration> {
         let used = self
             .drains_since
             .map_or(Duration::ZERO, |since| since.elapsed());
@@ -69,7 +69,7 @@ impl KeptChild {
             Shutdown::After(limit) => Some(limit.saturating_sub(used)),
             Shutdown::Kill => Some(Duration::ZERO),
             Shutdown::Unlimited => None,
-            Shutdown::WhileProgressing => Some(StopBudget::DIRECT.patience()),
+            Shutdown::WhileProgressing => Some(patience),
         }
     }
 

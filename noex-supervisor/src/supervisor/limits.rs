@@ -41,7 +41,10 @@ impl Machine {
             Fault::Own => child.has_free_restart && !is_counted,
         };
 
-        if is_excused {
+        if is_excused && fault == Fault::Message {
+            child.has_free_restart = true;
+            child.attempts.excuse_new_message(now)
+        } else if is_excused {
             child.has_free_restart = true;
             child.attempts.excuse(now);
             Duration::ZERO

@@ -397,7 +397,8 @@ pub trait SupervisorClient: Dest<Supervisor> + Sync {
         request::<Supervisor, _, _>(self, start)
     }
 
-    /// Stops a child. If the child is temporary, it is also removed. Otherwise, it can later be
+    /// Stops a child, which first handles its queued messages. The supervisor does nothing else
+    /// meanwhile. If the child is temporary, it is also removed. Otherwise, it can later be
     /// [restarted](Self::restart_child) or [deleted](Self::delete_child).
     ///
     /// # Errors

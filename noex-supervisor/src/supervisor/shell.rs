@@ -13,6 +13,7 @@ use std::future::{Future, pending, poll_fn};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
 use noex_core::log::Escaped;
 use noex_core::mailbox::Info;
@@ -55,6 +56,8 @@ pub(super) struct Shell {
     kept: SortedMap<ChildId, KeptChild>,
     /// Replaces the entry in `kept` while a dynamic child runs as its first process.
     parked: SortedMap<Pid, ParkedMailbox>,
+    /// How long the starts have taken that have failed while the supervisor stops.
+    wasted_time: Duration,
     /// Whether the exits of children become notices.
     watches_exits: bool,
     /// `None` outside of a distributed child.
@@ -75,7 +78,8 @@ struct Waiting {
 
 /// The result of a [`Waiting`] step.
 enum Done {
-    Start(Result<Pid, FailedStart>),
+    /// Has the time that the start has taken.
+    Start(Result<Pid, FailedStart>, Duration),
     /// Has an exit reason if the process has failed before its mailbox was empty.
     Stop(Pid, Option<ExitReason>),
 }
@@ -110,6 +114,7 @@ impl Shell {
             notices: Notices::default(),
             kept: SortedMap::new(),
             parked: SortedMap::new(),
+            wasted_time: Duration::ZERO,
             watches_exits: false,
             branch,
         };
@@ -223,6 +228,9 @@ impl Shell {
         if end.has_served {
             let served = Input::Served(Arc::clone(child));
             self.machine.handle_input(served, now());
+        } else {
+            // The next start may be as slow and as futile as this one.
+            kept.mailbox().refuse_calls();
         }
         end.fault
     }
@@ -362,7 +370,10 @@ impl Shell {
     /// Tells the machine the result of a step that had to wait.
     fn handle_done(&mut self, child: &ChildId, done: Done) {
         match done {
-            Done::Start(started) => {
+            Done::Start(started, took) => {
+                if started.is_err() && self.machine.is_draining() {
+                    self.wasted_time += took;
+                }
                 let input = self.start_result(child, started);
                 self.machine.handle_input(input, now());
             }
@@ -421,11 +432,16 @@ impl Shell {
         // An `init` that hangs must not use up the time of the children that stop after this one.
         if self.machine.is_draining()
             && let Some(kept) = self.kept.get(&child)
-            && let Some(limit) = kept.time_to_drain(spec.shutdown)
+            && let Some(limit) = kept.time_to_drain(spec.shutdown, self.patience_left())
         {
             let limited = timeout(limit, start);
-            let timed_out = FailedStart::Other(StartError::Timeout);
-            start = Box::pin(async move { limited.await.unwrap_or(Err(timed_out)) });
+            let node = self.node.clone();
+            start = Box::pin(async move {
+                limited.await.unwrap_or_else(|_elapsed| {
+                    node.count_overdue_kills(1);
+                    Err(FailedStart::Other(StartError::Timeout))
+                })
+            });
         }
 
         // A nested supervisor names its own slow child.
@@ -436,13 +452,22 @@ impl Shell {
         let node = self.node.clone();
         let supervisor = self.pid;
         let id = Arc::clone(&child);
-        let step =
-            async move { Done::Start(watch_start(&node, supervisor, None, &id, start).await) };
+        let began = Instant::now();
+        let step = async move {
+            let started = watch_start(&node, supervisor, None, &id, start).await;
+            Done::Start(started, began.elapsed())
+        };
         Waiting {
             child,
             step: Box::pin(step),
             slow_at,
         }
+    }
+
+    /// Returns what is left of the time that the failing starts of a stopping supervisor share.
+    fn patience_left(&self) -> Duration {
+        let patience = self.node.stop_budget().patience();
+        patience.saturating_sub(self.wasted_time)
     }
 
     /// Returns the step that stops a child with a kept mailbox.
@@ -493,8 +518,8 @@ impl Shell {
         kept.is_some_and(KeptChild::is_start_needed)
     }
 
-    /// Closes the mailboxes after all children have stopped. Returns those that stay open, because a
-    /// bad message has ended their child before the others, and no time limit applies.
+    /// Closes the mailboxes after all children have stopped. Returns those that stay open, because
+    /// their child has failed before it could empty them, and no time limit applies.
     fn close_finished_mailboxes(&mut self) -> Vec<ChildId> {
         let children = self.machine.children();
         self.kept.retain(|child, kept| {
@@ -504,7 +529,7 @@ impl Shell {
                     Shutdown::WhileProgressing | Shutdown::Unlimited
                 )
             });
-            has_time && kept.is_start_needed() && kept.mailbox().last_end().fault != Fault::Own
+            has_time && kept.is_start_needed() && !kept.mailbox().last_end().is_ended_by_others
         });
         self.kept.keys().cloned().collect()
     }
@@ -719,6 +744,9 @@ impl Shell {
                 Input::StartFailed(error)
             }
             Err(FailedStart::Other(error)) => {
+                if let Some(kept) = self.kept.get(child) {
+                    kept.mailbox().refuse_calls();
+                }
                 let is_removed = matches!(self.machine.work, Work::Restarting(_))
                     && self.machine.is_temporary(child);
                 let next = if is_removed {

@@ -214,6 +214,7 @@ fn contract_c89_a_mailbox_outlives_a_kill_and_starts_that_hang_panic_or_fail() {
         node.exit(node.pid(), pid, ExitReason::Killed).unwrap();
         sleep(SECOND / 2).await;
         send("a", &[3]);
+        assert_eq!(ask("a").await, Err(CallError::NoProcess));
         assert_eq!(ask("a").await.unwrap(), [1, 2, 3]);
     });
 }

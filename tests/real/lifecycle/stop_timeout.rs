@@ -51,7 +51,7 @@ fn contract_c89_a_stop_that_kills_a_server_exits_with_1() {
 }
 
 #[test]
-fn c101_a_backlog_of_more_than_5_s_is_handled_when_the_program_ends() {
+fn contract_c101_a_backlog_of_more_than_5_s_is_handled_when_the_program_ends() {
     let programs = ["return", "signal", "application"];
     let programs = programs.map(|end| (end, start(plan(56, end, "default"), end)));
     for (end, mut process) in programs {

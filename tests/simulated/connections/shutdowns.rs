@@ -75,7 +75,7 @@ async fn drop_at_the_signal(net: &TestCluster, name: &str, lobby: Connection<u32
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_room_keeps_its_state_when_its_only_node_stops() {
+async fn contract_c101_a_room_keeps_its_state_when_its_only_node_stops() {
     for client in ["stays", "ends with main", "ends at the signal"] {
         let net = cluster(1).await;
         host(&net, "a").await;
@@ -112,24 +112,24 @@ async fn assert_room_waits(client_node: &str, stopped: &str, is_dropped: bool) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_room_waits_for_the_clients_of_a_node_that_has_stopped() {
+async fn contract_c101_a_room_waits_for_the_clients_of_a_node_that_has_stopped() {
     assert_room_waits("b", "b", false).await;
     assert_room_waits("b", "b", true).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_room_that_has_moved_waits_for_the_clients_of_its_old_node() {
+async fn contract_c101_a_room_that_has_moved_waits_for_the_clients_of_its_old_node() {
     assert_room_waits("a", "a", false).await;
     assert_room_waits("a", "a", true).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_room_that_has_moved_waits_for_a_client_that_is_not_reading() {
+async fn contract_c101_a_room_that_has_moved_waits_for_a_client_that_is_not_reading() {
     assert_room_waits("b", "a", false).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_room_keeps_its_state_when_all_nodes_stop_at_once() {
+async fn contract_c101_a_room_keeps_its_state_when_all_nodes_stop_at_once() {
     for client_node in ["a", "b", "c"] {
         let net = cluster(3).await;
         host(&net, "a").await;
@@ -168,7 +168,7 @@ async fn a_room_whose_last_client_leaves_by_itself_sees_that_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_room_that_a_call_starts_after_a_restart_waits_for_its_clients() {
+async fn contract_c101_a_room_that_a_call_starts_after_a_restart_waits_for_its_clients() {
     let net = cluster(1).await;
     host(&net, "a").await;
     let _lobby = enter(&net, "a").await;

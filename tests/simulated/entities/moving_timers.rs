@@ -216,17 +216,17 @@ async fn check_timers_move_and_fire_once(kind: Kind) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_timer_moves_with_a_movable_entity() {
+async fn contract_c101_a_timer_moves_with_a_movable_entity() {
     check_timers_move_and_fire_once(Kind::Movable).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_timer_moves_with_a_durable_entity() {
+async fn contract_c101_a_timer_moves_with_a_durable_entity() {
     check_timers_move_and_fire_once(Kind::Stored).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_timer_moves_with_a_distributed_child() {
+async fn contract_c101_a_timer_moves_with_a_distributed_child() {
     check_timers_move_and_fire_once(Kind::Child).await;
 }
 
@@ -244,7 +244,7 @@ async fn a_timer_waits_with_its_state_while_there_is_no_host() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_timer_that_the_program_sets_again_fires_once() {
+async fn contract_c101_a_timer_that_the_program_sets_again_fires_once() {
     let (log, _guard) = Log::start();
     let bells = Bells::start(Kind::Restoring).await;
     let net = &bells.net;
@@ -267,7 +267,7 @@ async fn a_timer_that_the_start_could_have_set_again_is_logged() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_timer_that_the_program_could_cancel_stays_behind_and_is_logged() {
+async fn contract_c101_a_timer_that_the_program_could_cancel_stays_behind_and_is_logged() {
     let (log, _guard) = Log::start();
     let bells = Bells::start(Kind::Movable).await;
     let net = &bells.net;

@@ -142,7 +142,7 @@ async fn deploy(net: &TestCluster) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_move_lets_late_replies_finish() {
+async fn contract_c101_a_move_lets_late_replies_finish() {
     let (log, _guard) = Log::start();
     let net = running().await;
     let time = millis(1_500);
@@ -170,7 +170,7 @@ async fn c101_a_move_lets_late_replies_finish() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_join_lets_the_late_replies_to_local_callers_finish() {
+async fn contract_c101_a_join_lets_the_late_replies_to_local_callers_finish() {
     let net = running().await;
     let calls = net.run_on("a", async {
         let calls = (0..20).map(|key| {
@@ -193,7 +193,7 @@ async fn c101_a_join_lets_the_late_replies_to_local_callers_finish() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_move_keeps_the_results_of_cast_when() {
+async fn contract_c101_a_move_keeps_the_results_of_cast_when() {
     let net = running().await;
     let child = Child::at(Global("children/movable 0"));
     net.run_on("c", async {
@@ -225,7 +225,7 @@ async fn c101_a_move_keeps_the_results_of_cast_when() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_work_that_never_ends_delays_a_move_by_2_s_and_is_logged() {
+async fn contract_c101_work_that_never_ends_delays_a_move_by_2_s_and_is_logged() {
     let (log, _guard) = Log::start();
     let net = running().await;
     let entity = Movable::of(1);
@@ -275,7 +275,7 @@ async fn is_done_after(way: Way, time: Duration) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_the_cast_that_a_call_has_asked_for_delays_the_idle_stop() {
+async fn contract_c101_the_cast_that_a_call_has_asked_for_delays_the_idle_stop() {
     assert!(is_done_after(Way::Timer, secs(15 * 60)).await);
     assert!(is_done_after(Way::Result, secs(15 * 60)).await);
 }
@@ -317,7 +317,7 @@ impl Poller {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_other_work_does_not_delay_the_idle_stop_and_none_for_more_than_an_hour() {
+async fn contract_c101_other_work_does_not_delay_the_idle_stop_and_none_for_more_than_an_hour() {
     let (log, _guard) = Log::start();
     let node = Node::start_local().await;
     Poller::host(()).await.unwrap();

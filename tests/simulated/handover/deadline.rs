@@ -44,7 +44,7 @@ fn unhandled() -> usize {
 }
 
 #[test]
-fn c101_the_last_host_handles_the_queued_work() {
+fn contract_c101_the_last_host_handles_the_queued_work() {
     for_kinds(&ALL_KINDS, async |kind| {
         let cluster = only_hosts(kind, &["a"]).await;
         queue(&cluster, 80, SLOW).await;
@@ -54,7 +54,7 @@ fn c101_the_last_host_handles_the_queued_work() {
 }
 
 #[test]
-fn c101_hosts_that_stop_together_handle_the_queued_work() {
+fn contract_c101_hosts_that_stop_together_handle_the_queued_work() {
     for delay in [0, 3, 120].map(millis) {
         for_kinds(&ALL_KINDS, async |kind| {
             let cluster = only_hosts(kind, &["a", "b"]).await;
@@ -70,7 +70,7 @@ fn c101_hosts_that_stop_together_handle_the_queued_work() {
 }
 
 #[test]
-fn c101_a_crash_on_the_last_host_costs_only_its_own_message() {
+fn contract_c101_a_crash_on_the_last_host_costs_only_its_own_message() {
     for_kinds(&ALL_KINDS, async |kind| {
         let cluster = only_hosts(kind, &["a"]).await;
         queue(&cluster, 5, SLOW).await;
@@ -82,7 +82,7 @@ fn c101_a_crash_on_the_last_host_costs_only_its_own_message() {
 }
 
 #[test]
-fn c101_the_queued_work_of_the_last_host_reaches_its_other_servers() {
+fn contract_c101_the_queued_work_of_the_last_host_reaches_its_other_servers() {
     for_kinds(&ALL_KINDS, async |kind| {
         let cluster = only_hosts(kind, &["a"]).await;
         for _ in 0..20 {
@@ -95,7 +95,7 @@ fn c101_the_queued_work_of_the_last_host_reaches_its_other_servers() {
 }
 
 #[test]
-fn c101_without_a_deadline_the_last_host_handles_minutes_of_work() {
+fn contract_c101_without_a_deadline_the_last_host_handles_minutes_of_work() {
     for_kinds(&ALL_KINDS, async |kind| {
         let cluster = only_hosts(kind, &["a"]).await;
         queue(&cluster, 40, ADD.taking(secs(3))).await;
@@ -105,7 +105,7 @@ fn c101_without_a_deadline_the_last_host_handles_minutes_of_work() {
 }
 
 #[test]
-fn c101_a_busy_server_keeps_its_state_in_a_stop_with_more_time() {
+fn contract_c101_a_busy_server_keeps_its_state_in_a_stop_with_more_time() {
     for_kinds(&MOVING, async |kind| {
         let cluster = Cluster::start(kind, &["a"]).await;
         queue(&cluster, 1, ADD.taking(secs(60))).await;
@@ -117,7 +117,7 @@ fn c101_a_busy_server_keeps_its_state_in_a_stop_with_more_time() {
 }
 
 #[test]
-fn c101_a_long_handler_on_the_last_host_finishes_in_a_stop_with_more_time() {
+fn contract_c101_a_long_handler_on_the_last_host_finishes_in_a_stop_with_more_time() {
     for_kinds(&ALL_KINDS, async |kind| {
         let cluster = only_hosts(kind, &["a"]).await;
         queue(&cluster, 2, ADD.taking(secs(30))).await;
@@ -128,7 +128,7 @@ fn c101_a_long_handler_on_the_last_host_finishes_in_a_stop_with_more_time() {
 }
 
 #[test]
-fn c101_a_hung_server_is_killed_and_reported_even_without_a_deadline() {
+fn contract_c101_a_hung_server_is_killed_and_reported_even_without_a_deadline() {
     let beside_another = (&["a", "b"][..], &[Kind::Movable, Kind::Child][..]);
     for (hosts, kinds) in [(&["a"][..], &ALL_KINDS[..]), beside_another] {
         for_kinds(kinds, async |kind| {
@@ -147,7 +147,7 @@ fn c101_a_hung_server_is_killed_and_reported_even_without_a_deadline() {
 }
 
 #[test]
-fn c101_a_server_that_casts_to_itself_does_not_prolong_a_stop() {
+fn contract_c101_a_server_that_casts_to_itself_does_not_prolong_a_stop() {
     struct Ticker;
 
     #[noex::server]
@@ -182,7 +182,7 @@ fn c101_a_server_that_casts_to_itself_does_not_prolong_a_stop() {
 }
 
 #[test]
-fn c101_the_own_timeout_of_a_child_is_a_hard_limit() {
+fn contract_c101_the_own_timeout_of_a_child_is_a_hard_limit() {
     const LIMIT: Duration = secs(2);
     for hosts in [&["a"][..], &["a", "b"]] {
         for_kinds(&[Kind::Child], async |kind| {

@@ -135,6 +135,20 @@ fn contract_c67_casts_wait_while_init_fails_three_times() {
 }
 
 #[test]
+fn contract_c101_the_casts_of_a_child_wait_while_its_init_fails_fifteen_times() {
+    for_kinds(&[Kind::Child], async |kind| {
+        let cluster = Cluster::start(kind, &["a"]).await;
+        world(|world| world.inits.insert(0, vec![Init::Fails; 15]));
+        cluster.cast(CALLER, &[0], READ.taking(secs(1)).then(Then::Panic));
+        cluster.cast(CALLER, &[0; 10], ADD);
+        cluster.cast("a", &[0; 10], ADD);
+        sleep(secs(600)).await;
+        cluster.assert_counts(&[0], 20).await;
+        assert!(world(|world| world.inits.values().all(Vec::is_empty)));
+    });
+}
+
+#[test]
 fn a_replaced_child_passes_on_no_old_cast_and_blocks_no_new_one() {
     for_kinds(&[Kind::Child], async |kind| {
         let cluster = Cluster::start(kind, &["a", "b", "c"]).await;

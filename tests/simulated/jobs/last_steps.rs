@@ -40,7 +40,7 @@ async fn assert_each_step_has_run_once(net: &TestCluster, id: JobId) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_step_of_8_s_finishes_and_the_handover_does_not_wait_for_it() {
+async fn contract_c101_a_step_of_8_s_finishes_and_the_handover_does_not_wait_for_it() {
     let net = laboratory(0, &["b"]).await;
     let id = submit(
         &net,
@@ -63,7 +63,7 @@ async fn c101_a_step_of_8_s_finishes_and_the_handover_does_not_wait_for_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_step_of_8_s_finishes_on_the_last_host() {
+async fn contract_c101_a_step_of_8_s_finishes_on_the_last_host() {
     let net = laboratory(0, &["b"]).await;
     let id = begin_job(&net, secs(8)).await;
     stop(&net, StopBudget::DIRECT).await;
@@ -72,7 +72,7 @@ async fn c101_a_step_of_8_s_finishes_on_the_last_host() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_step_of_8_s_finishes_if_all_hosts_stop_together() {
+async fn contract_c101_a_step_of_8_s_finishes_if_all_hosts_stop_together() {
     let net = laboratory(0, &["b"]).await;
     let id = begin_job(&net, secs(8)).await;
     add_host(&net, "c").await;
@@ -82,7 +82,7 @@ async fn c101_a_step_of_8_s_finishes_if_all_hosts_stop_together() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_short_job_finishes_on_the_last_host() {
+async fn contract_c101_a_short_job_finishes_on_the_last_host() {
     let net = laboratory(0, &["b"]).await;
     let id = begin_job(&net, secs(2)).await;
     stop(&net, StopBudget::DIRECT).await;
@@ -90,7 +90,7 @@ async fn c101_a_short_job_finishes_on_the_last_host() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_long_step_finishes_with_more_time_or_without_a_deadline() {
+async fn contract_c101_a_long_step_finishes_with_more_time_or_without_a_deadline() {
     let direct = StopBudget::DIRECT;
     for budget in [direct.with_extra_time(secs(120)), direct.lifted()] {
         let net = laboratory(0, &["b"]).await;
@@ -102,7 +102,7 @@ async fn c101_a_long_step_finishes_with_more_time_or_without_a_deadline() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_hung_job_is_interrupted_at_the_deadline_or_else_at_its_timeout() {
+async fn contract_c101_a_hung_job_is_interrupted_at_the_deadline_or_else_at_its_timeout() {
     let direct = StopBudget::DIRECT;
     for (budget, limit) in [(direct, secs(11)), (direct.lifted(), TIMEOUT + secs(1))] {
         let net = laboratory(0, &["b"]).await;

@@ -17,6 +17,7 @@ type Replies = Arc<Mutex<Vec<Result<(), CallError>>>>;
 struct Peer {
     other: (&'static str, NodeId),
     calls_in_init: bool,
+    calls_after_init: bool,
     calls_in_terminate: bool,
     replies: Replies,
 }
@@ -28,6 +29,19 @@ impl Peer {
             this.call_other().await;
         }
         this
+    }
+
+    #[continue_]
+    async fn set_up(&mut self) {
+        if self.calls_after_init {
+            self.call_other().await;
+        }
+    }
+
+    #[cast]
+    async fn count_siblings(&mut self) {
+        let counts = Supervisor::at("root").count_children().await;
+        self.replies.lock().push(counts.map(drop));
     }
 
     #[call]
@@ -61,6 +75,7 @@ fn peer_of(other: &'static str, node: &Node) -> Peer {
     Peer {
         other: (other, node.id().clone()),
         calls_in_init: false,
+        calls_after_init: false,
         calls_in_terminate: false,
         replies: Replies::default(),
     }
@@ -72,16 +87,22 @@ fn spec(name: &'static str, peer: &Peer) -> ChildSpec {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_restart_that_calls_a_busy_dispatcher_gets_its_reply() {
-    for (host, limit) in [("a", SECOND), ("b", 2 * SECOND)] {
+async fn contract_c101_a_restart_that_calls_a_busy_dispatcher_gets_its_reply() {
+    for (host, limit, in_init) in [
+        ("a", SECOND, true),
+        ("a", SECOND, false),
+        ("b", 2 * SECOND, true),
+    ] {
         let net = cluster(2).await;
         let dispatcher = peer_of("worker", &net.node("a"));
         let mut worker = peer_of("dispatcher", &net.node(host));
-        worker.calls_in_init = true;
+        worker.calls_in_init = in_init;
+        worker.calls_after_init = !in_init;
         let start = Peer::start(dispatcher.clone()).name("dispatcher");
         let relay = net.run_on(host, start).await.unwrap();
         let builder = Supervisor::builder().child(spec("worker", &worker));
         net.run_on("a", builder.start()).await.unwrap();
+        net.run_on("a", Peer::at("worker").ping()).await.unwrap();
 
         let crash = async { Peer::at("worker").crash_after(SECOND / 10) };
         net.run_on("a", crash).await.unwrap();
@@ -96,7 +117,7 @@ async fn c101_a_restart_that_calls_a_busy_dispatcher_gets_its_reply() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_sibling_that_calls_the_failed_child_does_not_hold_up_the_restart() {
+async fn contract_c101_a_sibling_that_calls_the_failed_child_does_not_hold_up_the_restart() {
     for in_terminate in [false, true] {
         let node = Node::start_local().await;
         let mut second = peer_of("first", &node);
@@ -120,7 +141,7 @@ async fn c101_a_sibling_that_calls_the_failed_child_does_not_hold_up_the_restart
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_two_children_that_call_each_other_in_init_and_terminate_restart_and_stop() {
+async fn contract_c101_two_children_that_call_each_other_in_init_and_terminate_restart_and_stop() {
     for strategy in [Strategy::OneForOne, Strategy::OneForAll] {
         let node = Node::start_local().await;
         let [first, second] = ["second", "first"].map(|other| Peer {
@@ -146,7 +167,7 @@ async fn c101_two_children_that_call_each_other_in_init_and_terminate_restart_an
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_dynamic_children_that_call_each_other_in_terminate_stop_quickly() {
+async fn contract_c101_dynamic_children_that_call_each_other_in_terminate_stop_quickly() {
     let node = Node::start_local().await;
     let supervisor = DynamicSupervisor::builder().start().await.unwrap();
     for (name, other) in [("first", "second"), ("second", "first")] {
@@ -157,5 +178,21 @@ async fn c101_dynamic_children_that_call_each_other_in_terminate_stop_quickly() 
 
     let began = Instant::now();
     supervisor.stop().await.unwrap();
+    assert!(began.elapsed() < SECOND, "{:?}", began.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c101_a_child_that_calls_its_stopping_supervisor_is_not_killed() {
+    let node = Node::start_local().await;
+    let child = peer_of("", &node);
+    let builder = Supervisor::builder().child(spec("child", &child));
+    let supervisor = builder.start().name("root").await.unwrap();
+
+    let began = Instant::now();
+    for _ in 0..10 {
+        Peer::at("child").count_siblings().unwrap();
+    }
+    supervisor.stop().await.unwrap();
+    assert_eq!(child.replies.lock().len(), 10);
     assert!(began.elapsed() < SECOND, "{:?}", began.elapsed());
 }

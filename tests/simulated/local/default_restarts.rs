@@ -97,7 +97,7 @@ async fn lifetime(node: &Node, builder: SupervisorBuilder) -> Option<Duration> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_bad_cast_costs_only_itself() {
+async fn contract_c101_a_bad_cast_costs_only_itself() {
     let _node = Node::start_local().await;
     let (builder, world) = tree(Habit::Waits);
     builder.start().await.unwrap();
@@ -114,7 +114,7 @@ async fn c101_a_bad_cast_costs_only_itself() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_bad_item_costs_a_pool_only_itself() {
+async fn contract_c101_a_bad_item_costs_a_pool_only_itself() {
     let _node = Node::start_local().await;
     let world = Arc::<World>::default();
     let own = Arc::clone(&world);
@@ -130,7 +130,7 @@ async fn c101_a_bad_item_costs_a_pool_only_itself() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_bad_requests_from_all_nodes_for_minutes_end_no_program() {
+async fn contract_c101_bad_requests_from_all_nodes_for_minutes_end_no_program() {
     let net = cluster(2).await;
     let (builder, _world) = tree(Habit::Waits);
     net.run_on("a", builder.start()).await.unwrap();
@@ -148,7 +148,7 @@ async fn c101_bad_requests_from_all_nodes_for_minutes_end_no_program() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_during_an_outage_casts_wait_and_calls_fail_at_once() {
+async fn contract_c101_during_an_outage_casts_wait_and_calls_fail_at_once() {
     for outage in [SECOND, 50 * SECOND] {
         let net = cluster(2).await;
         let (builder, world) = tree(Habit::Waits);
@@ -182,7 +182,7 @@ async fn c101_during_an_outage_casts_wait_and_calls_fail_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_bad_release_fails_fast_at_any_depth() {
+async fn contract_c101_a_bad_release_fails_fast_at_any_depth() {
     for depth in 0..4 {
         let node = Node::start_local().await;
         let (mut builder, world) = tree(Habit::Waits);
@@ -197,7 +197,7 @@ async fn c101_a_bad_release_fails_fast_at_any_depth() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_task_that_has_never_run_for_long_fails_fast() {
+async fn contract_c101_a_task_that_has_never_run_for_long_fails_fast() {
     let node = Node::start_local().await;
     let bind = || async { Err(std::io::Error::other("address in use")) };
     let builder = Supervisor::builder().child(ChildSpec::try_task("acceptor", bind));
@@ -205,7 +205,8 @@ async fn c101_a_task_that_has_never_run_for_long_fails_fast() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_child_that_keeps_failing_by_itself_backs_off_and_is_given_up_after_a_minute() {
+async fn contract_c101_a_child_that_keeps_failing_by_itself_backs_off_and_is_given_up_after_a_minute()
+ {
     for habit in [
         Habit::CastsBadItems,
         Habit::HasTaskThatCastsBadItem,
@@ -221,7 +222,7 @@ async fn c101_a_child_that_keeps_failing_by_itself_backs_off_and_is_given_up_aft
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_slower_failures_are_retried_forever() {
+async fn contract_c101_slower_failures_are_retried_forever() {
     let node = Node::start_local().await;
     let (builder, world) = tree(Habit::FailsAfter(7 * SECOND / 2));
     assert_eq!(lifetime(&node, builder).await, None);
@@ -229,7 +230,7 @@ async fn c101_slower_failures_are_retried_forever() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_dynamic_children_do_not_notice_the_failures_of_others() {
+async fn contract_c101_dynamic_children_do_not_notice_the_failures_of_others() {
     let _node = Node::start_local().await;
     let supervisor = DynamicSupervisor::builder().start().await.unwrap();
     let healthy = Arc::default();
@@ -252,7 +253,7 @@ async fn c101_dynamic_children_do_not_notice_the_failures_of_others() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_bad_cast_costs_only_itself_while_a_dynamic_supervisor_stops() {
+async fn contract_c101_a_bad_cast_costs_only_itself_while_a_dynamic_supervisor_stops() {
     let _node = Node::start_local().await;
     let supervisor = DynamicSupervisor::builder().start().await.unwrap();
     let world = Arc::default();
@@ -270,7 +271,7 @@ async fn c101_a_bad_cast_costs_only_itself_while_a_dynamic_supervisor_stops() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_an_intensity_counts_a_backlog_of_bad_casts_once_and_later_ones_each() {
+async fn contract_c101_an_intensity_counts_a_backlog_of_bad_casts_once_and_later_ones_each() {
     let node = Node::start_local().await;
     let (builder, _world) = tree(Habit::Waits);
     let supervisor = builder.intensity(2, 60 * SECOND).start().await.unwrap();
@@ -285,4 +286,35 @@ async fn c101_an_intensity_counts_a_backlog_of_bad_casts_once_and_later_ones_eac
     }
     worker.put(0).unwrap();
     assert!(matches!(ended.await, ExitReason::ShutdownWith(_)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_name_that_was_registered_at_run_time_is_free_after_a_restart() {
+    let node = Node::start_local().await;
+    tree(Habit::Waits).0.start().await.unwrap();
+    let old = node.local().whereis("worker").unwrap();
+    node.local().register("session", old).unwrap();
+
+    Worker::at("worker").divide(0).await.unwrap_err();
+    assert_eq!(Worker::at("worker").divide(1).await, Ok(100));
+    assert_eq!(node.local().whereis("session"), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_killed_dynamic_supervisor_leaves_no_name_taken() {
+    let node = Node::start_local().await;
+    let supervisor = DynamicSupervisor::builder().start().await.unwrap();
+    let child = spec("worker", &Arc::default(), Habit::Waits);
+    let worker = supervisor.start_child(child).await.unwrap();
+
+    let local = node.local();
+    let ended = local.ended(worker);
+    local
+        .exit(worker, supervisor.pid(), ExitReason::Killed)
+        .unwrap();
+    ended.await;
+    noex_testkit::eventually("the name is free", async || {
+        local.whereis("worker").is_none()
+    })
+    .await;
 }

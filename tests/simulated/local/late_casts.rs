@@ -97,7 +97,7 @@ async fn supervise(tally: &Tally) -> ServerRef<Supervisor> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_cast_during_a_stop_is_handled_or_refused() {
+async fn contract_c101_a_cast_during_a_stop_is_handled_or_refused() {
     let _node = Node::start_local().await;
     let tally = Tally::default();
     let worker = start(&tally).await.unwrap();
@@ -105,7 +105,7 @@ async fn c101_a_cast_during_a_stop_is_handled_or_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_cast_during_the_stop_of_the_node_is_handled_or_refused() {
+async fn contract_c101_a_cast_during_the_stop_of_the_node_is_handled_or_refused() {
     let node = Node::start_local().await;
     let tally = Tally::default();
     let worker = start(&tally).await.unwrap();
@@ -123,7 +123,7 @@ async fn c101_a_cast_during_the_stop_of_the_node_is_handled_or_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_cast_during_the_stop_of_a_supervisor_is_handled_or_refused() {
+async fn contract_c101_a_cast_during_the_stop_of_a_supervisor_is_handled_or_refused() {
     let _node = Node::start_local().await;
     let tally = Tally::default();
     let supervisor = supervise(&tally).await;
@@ -131,7 +131,7 @@ async fn c101_a_cast_during_the_stop_of_a_supervisor_is_handled_or_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_cast_during_the_stop_of_a_permanent_child_reaches_its_successor() {
+async fn contract_c101_a_cast_during_the_stop_of_a_permanent_child_reaches_its_successor() {
     let _node = Node::start_local().await;
     let tally = Tally::default();
     let _supervisor = supervise(&tally).await;
@@ -192,7 +192,7 @@ async fn a_server_that_has_stopped_itself_refuses_casts_during_its_terminate() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_loop_of_casts_to_itself_neither_prolongs_nor_fails_a_stop() {
+async fn contract_c101_a_loop_of_casts_to_itself_neither_prolongs_nor_fails_a_stop() {
     let _node = Node::start_local().await;
     let tally = Tally::default();
     let worker = start(&tally).await.unwrap();
@@ -236,7 +236,8 @@ impl Notebook {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_cast_during_the_stop_of_an_entity_or_a_distributed_child_reaches_its_successor() {
+async fn contract_c101_a_cast_during_the_stop_of_an_entity_or_a_distributed_child_reaches_its_successor()
+ {
     let net = noex::testing::node().await;
     Notebook::host(()).await.unwrap();
     let child = ChildSpec::new("notebook", || Notebook::start(0).name(Global("notebook")));

@@ -60,7 +60,7 @@ impl Session {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_thousand_idle_entities_leave_no_linked_helper() {
+async fn contract_c101_a_thousand_idle_entities_leave_no_linked_helper() {
     let node = Node::start_local().await;
     Session::host(()).await.unwrap();
     let mut helpers = Vec::new();
@@ -73,7 +73,7 @@ async fn c101_a_thousand_idle_entities_leave_no_linked_helper() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_linked_children_and_theirs_stop_gracefully_after_a_normal_exit() {
+async fn contract_c101_linked_children_and_theirs_stop_gracefully_after_a_normal_exit() {
     let _node = Node::start_local().await;
     let done = Done::default();
     let parent = Agent::start(|| ()).await.unwrap();
@@ -131,7 +131,7 @@ async fn a_stopping_node_waits_for_such_a_child_unless_it_hangs() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_linked_children_and_theirs_stop_gracefully_when_their_node_stops() {
+async fn contract_c101_linked_children_and_theirs_stop_gracefully_when_their_node_stops() {
     let node = Node::start_local().await;
     let done = Done::default();
     let parent = Agent::start(|| ()).await.unwrap();

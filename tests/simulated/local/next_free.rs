@@ -224,7 +224,7 @@ async fn contract_c98_a_pool_that_stops_first_handles_what_waits_for_a_free_work
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_queue_that_hands_out_its_backlog_makes_progress() {
+async fn contract_c101_a_queue_that_hands_out_its_backlog_makes_progress() {
     let node = Node::start_local().await;
     let pool = pool_of(2);
     let (builder, items) = builder(&pool);

@@ -190,7 +190,7 @@ fn warnings(log: &Log) -> Vec<String> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_queued_calls_run_after_their_sender_has_stopped() {
+async fn contract_c101_queued_calls_run_after_their_sender_has_stopped() {
     let (log, _guard) = Log::start();
     for way in [Way::InTask, Way::InState] {
         for (home, stop) in CASES {
@@ -202,7 +202,7 @@ async fn c101_queued_calls_run_after_their_sender_has_stopped() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_queued_calls_run_like_casts_after_their_sender_has_failed() {
+async fn contract_c101_queued_calls_run_like_casts_after_their_sender_has_failed() {
     for way in [Way::InTask, Way::InState] {
         for stop in [Stop::Crash, Stop::Kill] {
             let numbers = send_and_stop("b", 3 * SECOND, way, stop).await;
@@ -212,7 +212,7 @@ async fn c101_queued_calls_run_like_casts_after_their_sender_has_failed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_queued_call_that_is_dropped_on_purpose_is_cancelled() {
+async fn contract_c101_a_queued_call_that_is_dropped_on_purpose_is_cancelled() {
     let (log, _guard) = Log::start();
     for (home, stop) in CASES {
         let numbers = send_and_stop(home, 3 * SECOND, Way::InCancelledTask, stop).await;
@@ -249,7 +249,7 @@ async fn a_call_that_outlives_its_sender_is_logged_if_it_times_out_or_is_refused
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_an_unanswered_call_delays_the_stop_of_its_node_by_five_seconds_at_most() {
+async fn contract_c101_an_unanswered_call_delays_the_stop_of_its_node_by_five_seconds_at_most() {
     for (home, limit) in [("a", SECOND), ("b", 6 * SECOND)] {
         let (log, _guard) = Log::start();
         let net = cluster(2).await;
@@ -268,7 +268,7 @@ async fn c101_an_unanswered_call_delays_the_stop_of_its_node_by_five_seconds_at_
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_stopping_node_waits_for_a_hundred_queued_calls_that_make_progress() {
+async fn contract_c101_a_stopping_node_waits_for_a_hundred_queued_calls_that_make_progress() {
     let net = cluster(2).await;
     let journal = net.run_on("b", Journal::start(0)).await.unwrap();
     let send = async {

@@ -94,7 +94,7 @@ async fn host(gauge: fn(Arc<Heap>) -> Arc<dyn MemoryGauge>) -> TestCluster {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_idle_entities_do_not_fill_a_container() {
+async fn contract_c101_idle_entities_do_not_fill_a_container() {
     for pause in [secs(1), millis(400)] {
         let net = host(|heap| heap).await;
         assert_eq!(crawl(&net, 0..250, pause).await, 0);
@@ -106,7 +106,7 @@ async fn c101_idle_entities_do_not_fill_a_container() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_the_default_limit_delays_no_start_and_refuses_no_call() {
+async fn contract_c101_the_default_limit_delays_no_start_and_refuses_no_call() {
     let net = host(|heap| heap).await;
     let _other_memory = Allocation::new(net.node("a").local(), TOTAL);
     sleep(secs(15)).await;
@@ -119,7 +119,7 @@ async fn c101_the_default_limit_delays_no_start_and_refuses_no_call() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_the_default_limit_only_stops_entities_that_would_go_idle() {
+async fn contract_c101_the_default_limit_only_stops_entities_that_would_go_idle() {
     let net = host(|heap| heap).await;
     let _current = net.node("a").enter();
     Desk::of(1_u64).stay().await.unwrap();
@@ -155,7 +155,7 @@ async fn outside_of_a_container_the_default_stops_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_the_default_limit_spares_entities_with_a_group_a_monitor_or_regular_calls() {
+async fn contract_c101_the_default_limit_spares_entities_with_a_group_a_monitor_or_regular_calls() {
     let net = host(|heap| heap).await;
     let _current = net.node("a").enter();
     let node = net.node("a").local().clone();

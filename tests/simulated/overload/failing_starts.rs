@@ -70,7 +70,7 @@ fn handled(key: u64) -> Vec<u32> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_casts_wait_while_init_fails_for_minutes() {
+async fn contract_c101_casts_wait_while_init_fails_for_minutes() {
     for outage in [1, 120, 1_200] {
         let net = with_hosts(&["b", "c"]).await;
         for (key, from) in (0..).zip(["a", "b", "c"]) {
@@ -87,7 +87,7 @@ async fn c101_casts_wait_while_init_fails_for_minutes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_full_buffer_drops_the_casts_of_the_key_that_has_failed_longest() {
+async fn contract_c101_a_full_buffer_drops_the_casts_of_the_key_that_has_failed_longest() {
     let net = with_hosts(&["b"]).await;
     // Seventeen of these keys fit into the buffer.
     for key in 0..20 {
@@ -106,7 +106,7 @@ async fn c101_a_full_buffer_drops_the_casts_of_the_key_that_has_failed_longest()
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_keys_that_fail_to_start_delay_no_stop_and_take_their_casts_along() {
+async fn contract_c101_keys_that_fail_to_start_delay_no_stop_and_take_their_casts_along() {
     let net = with_hosts(&["b", "c"]).await;
     for key in 0..20 {
         cast(&net, "a", key, 5, 0).await;
@@ -126,7 +126,7 @@ async fn c101_keys_that_fail_to_start_delay_no_stop_and_take_their_casts_along()
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_calls_start_a_key_that_has_long_been_failing_once_a_second() {
+async fn contract_c101_calls_start_a_key_that_has_long_been_failing_once_a_second() {
     let net = with_hosts(&["b"]).await;
     cast(&net, "a", 0, 100, 0).await;
     sleep(secs(120)).await;

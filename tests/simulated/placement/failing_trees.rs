@@ -66,7 +66,8 @@ fn worker(id: &'static str, ward: &Arc<Ward>) -> ChildSpec {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_database_that_is_down_half_of_the_time_leaves_a_healthy_sibling_untouched() {
+async fn contract_c101_a_database_that_is_down_half_of_the_time_leaves_a_healthy_sibling_untouched()
+{
     let shop = Shop::new().await;
     for _ in 0..15 {
         shop.lose_database(&NODES, BROKEN).await;
@@ -80,7 +81,7 @@ async fn c101_a_database_that_is_down_half_of_the_time_leaves_a_healthy_sibling_
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_tree_that_gives_up_moves_at_once_and_takes_its_casts_along() {
+async fn contract_c101_a_tree_that_gives_up_moves_at_once_and_takes_its_casts_along() {
     let shop = Shop::new().await;
     shop.lose_database(&["a"], BROKEN).await;
     for number in 0..50 {

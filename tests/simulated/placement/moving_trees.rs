@@ -168,7 +168,7 @@ async fn total(net: &TestCluster, node: &str, counter: impl CounterClient) -> u3
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_worker_keeps_its_casts_and_its_state_when_its_tree_moves() {
+async fn contract_c101_a_worker_keeps_its_casts_and_its_state_when_its_tree_moves() {
     let inner = Supervisor::builder().child(global("deep"));
     let tree = Supervisor::builder()
         .child(global("top"))
@@ -184,7 +184,7 @@ async fn c101_a_worker_keeps_its_casts_and_its_state_when_its_tree_moves() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_workers_without_a_global_name_handle_their_backlog_and_keep_their_states() {
+async fn contract_c101_workers_without_a_global_name_handle_their_backlog_and_keep_their_states() {
     let inner = Supervisor::builder().child(local("counter", "deep"));
     let tree = Supervisor::builder()
         .child(local("counter", "top"))
@@ -268,7 +268,7 @@ async fn a_cluster_that_stops_reports_no_loss_for_a_tree_with_nothing_but_names(
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_workers_that_call_each_other_in_init_and_terminate_do_not_hold_up_a_move() {
+async fn contract_c101_workers_that_call_each_other_in_init_and_terminate_do_not_hold_up_a_move() {
     let results = Results::default();
     let calling = |name| Habits {
         calls_in_init: Some(name),
@@ -291,7 +291,8 @@ async fn c101_workers_that_call_each_other_in_init_and_terminate_do_not_hold_up_
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_call_that_blocks_the_start_of_a_tree_through_another_worker_fails_at_once() {
+async fn contract_c101_a_call_that_blocks_the_start_of_a_tree_through_another_worker_fails_at_once()
+{
     let results = Results::default();
     let second = Habits {
         calls_in_init: Some("one>three"),
@@ -310,7 +311,7 @@ async fn c101_a_call_that_blocks_the_start_of_a_tree_through_another_worker_fail
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_worker_that_needs_a_later_sibling_fails_one_call_and_keeps_its_backlog() {
+async fn contract_c101_a_worker_that_needs_a_later_sibling_fails_one_call_and_keeps_its_backlog() {
     let results = Results::default();
     let slow = Habits {
         init_time: secs(1),

@@ -160,7 +160,7 @@ impl Check<'_> {
         true
     }
 
-    /// If the cycle has a call to a supervised child that has not got through its `init`, fails the
+    /// If the cycle has a call to a supervised child that has not got through its start, fails the
     /// calls to that child, and returns `true`. Its start waits for their callers.
     fn release_start(&self, cycle: &Cycle<WaitingCall>) -> bool {
         let mut calls = cycle.iter().filter(|edge| edge.call.is_call());
@@ -204,6 +204,9 @@ impl Check<'_> {
         self.report(chain, if is_of_calls { None } else { Some(WAIT_HINT) });
 
         let mut may_fail = Vec::from_iter(cycle.iter().filter(|edge| edge.call.asks_to_fail()));
+        if may_fail.is_empty() {
+            may_fail.extend(self.call_that_delays_a_stop(cycle));
+        }
         if may_fail.is_empty() && self.node.deadlock_reports().fails_calls() {
             may_fail.extend(cycle.iter().filter(|edge| edge.call.is_call()));
         }
@@ -216,6 +219,25 @@ impl Check<'_> {
         };
         edge.call.fail();
         true
+    }
+
+    /// Returns the call of a child whose exit the cycle waits for. If that call went on, the
+    /// child would be killed, and lose its queued messages.
+    fn call_that_delays_a_stop<'c>(
+        &self,
+        cycle: &'c Cycle<WaitingCall>,
+    ) -> Option<&'c Edge<WaitingCall>> {
+        let next_edges = cycle.iter().cycle().skip(1);
+        let (_, call) = cycle.iter().zip(next_edges).find(|(wait, call)| {
+            let is_stopped_child = |child: Arc<dyn AnyProcess>| {
+                let header = child.mailbox().header;
+                !child.is_root() && (header.is_stop_queued() || !header.last_kind.is_starting())
+            };
+            !wait.call.is_call()
+                && call.call.is_call()
+                && self.process(call.caller).is_some_and(is_stopped_child)
+        })?;
+        Some(call)
     }
 
     fn run_probes(&self, probes: &mut Probes<WaitingCall>, now: std::time::Instant) {

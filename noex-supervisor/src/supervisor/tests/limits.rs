@@ -68,6 +68,17 @@ fn bad_messages_never_count() {
 }
 
 #[test]
+fn a_bad_message_that_follows_each_start_at_once_makes_no_hot_loop() {
+    let mut rig = begun();
+    for _ in 0..100 {
+        assert_eq!(rig.fail("b", Fault::Message), "+b");
+    }
+    assert_eq!(rig.fail("b", Fault::InheritedMessage), "+b");
+    assert_eq!(rig.fail("b", Fault::Message), "");
+    assert_eq!(rig.machine.poll_timeout(), Some(rig.now + SECOND / 100));
+}
+
+#[test]
 fn a_child_that_has_never_been_ready_has_three_restarts_without_a_delay() {
     let mut rig = begun();
     assert_eq!(delays(&mut rig, "b", SECOND / 2, in_its_start), [0; 3]);

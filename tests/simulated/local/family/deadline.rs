@@ -95,7 +95,7 @@ async fn stop(node: &Node, budget: StopBudget) -> u64 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_server_handles_8_s_of_queued_work_and_runs_terminate() {
+async fn contract_c101_a_server_handles_8_s_of_queued_work_and_runs_terminate() {
     for place in all_places() {
         let (node, journal) = start(place, &[Plan::new("worker")]).await;
         fill("worker", 80, MILLISECOND * 100);
@@ -108,7 +108,7 @@ async fn c101_a_server_handles_8_s_of_queued_work_and_runs_terminate() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_lifted_deadline_leaves_time_for_minutes_of_work() {
+async fn contract_c101_a_lifted_deadline_leaves_time_for_minutes_of_work() {
     for place in all_places() {
         let (node, journal) = start(place, &[Plan::new("older"), Plan::new("worker")]).await;
         fill("worker", 45, SECOND * 4);
@@ -121,7 +121,7 @@ async fn c101_a_lifted_deadline_leaves_time_for_minutes_of_work() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_signal_gives_a_lifted_stop_a_deadline() {
+async fn contract_c101_a_signal_gives_a_lifted_stop_a_deadline() {
     let (node, _journal) = start(Place::Supervised, &[Plan::new("worker")]).await;
     fill("worker", 200, SECOND);
     let signal = async {
@@ -135,7 +135,7 @@ async fn c101_a_signal_gives_a_lifted_stop_a_deadline() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_the_extra_time_is_for_a_long_handler_too() {
+async fn contract_c101_the_extra_time_is_for_a_long_handler_too() {
     for place in all_places() {
         let (node, journal) = start(place, &[Plan::new("worker")]).await;
         fill("worker", 1, SECOND * 100);
@@ -147,7 +147,7 @@ async fn c101_the_extra_time_is_for_a_long_handler_too() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_servers_that_hang_share_their_time() {
+async fn contract_c101_servers_that_hang_share_their_time() {
     let names = ["older", "1", "2", "3", "4", "5", "6"];
     for budget in [StopBudget::DIRECT, StopBudget::DIRECT.lifted()] {
         for place in all_places() {
@@ -165,7 +165,7 @@ async fn c101_servers_that_hang_share_their_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_the_children_of_a_supervisor_share_their_time_without_a_shutdown() {
+async fn contract_c101_the_children_of_a_supervisor_share_their_time_without_a_shutdown() {
     let _node = Node::start_local().await;
     let journal = Journal::default();
     let names = ["1", "2", "3", "4"];
@@ -181,7 +181,7 @@ async fn c101_the_children_of_a_supervisor_share_their_time_without_a_shutdown()
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_endless_backlogs_leave_time_for_older_servers() {
+async fn contract_c101_endless_backlogs_leave_time_for_older_servers() {
     let names = ["1", "2", "3", "4"];
     for place in SEQUENTIAL {
         let mut plans = vec![Plan::new("older").stops_in(SECOND)];
@@ -202,7 +202,7 @@ async fn c101_endless_backlogs_leave_time_for_older_servers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_an_explicit_shutdown_is_a_hard_limit() {
+async fn contract_c101_an_explicit_shutdown_is_a_hard_limit() {
     let lifted = StopBudget::DIRECT.lifted().with_extra_time(SECOND * 60);
     for (shutdown, handled) in [
         (Shutdown::Kill, 0),
@@ -222,7 +222,7 @@ async fn c101_an_explicit_shutdown_is_a_hard_limit() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_child_without_a_limit_that_hangs_leaves_time_for_older_servers() {
+async fn contract_c101_a_child_without_a_limit_that_hangs_leaves_time_for_older_servers() {
     for budget in [StopBudget::DIRECT, StopBudget::DIRECT.lifted()] {
         let older = Plan::new("older").stops_in(SECOND * 4);
         let (node, journal) = start(Place::Alone, &[older]).await;
@@ -237,7 +237,7 @@ async fn c101_a_child_without_a_limit_that_hangs_leaves_time_for_older_servers()
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_children_that_call_each_other_in_terminate_do_not_delay_the_stop() {
+async fn contract_c101_children_that_call_each_other_in_terminate_do_not_delay_the_stop() {
     let plans = [Plan::new("a").needs("b"), Plan::new("b").needs("a")];
     for place in [Place::Supervised, Place::Dynamic] {
         let (node, _journal) = start(place, &plans).await;
@@ -281,7 +281,7 @@ async fn start_restless() -> Node {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_server_that_casts_to_itself_does_not_prolong_the_stop() {
+async fn contract_c101_a_server_that_casts_to_itself_does_not_prolong_the_stop() {
     for fails in [false, true] {
         let node = start_restless().await;
         if fails {
@@ -297,7 +297,7 @@ async fn c101_a_server_that_casts_to_itself_does_not_prolong_the_stop() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_only_a_kill_that_loses_work_counts_for_the_exit_code() {
+async fn contract_c101_only_a_kill_that_loses_work_counts_for_the_exit_code() {
     for queued in [0, 1] {
         let node = start_restless().await;
         for _ in 0..=queued {
@@ -310,7 +310,7 @@ async fn c101_only_a_kill_that_loses_work_counts_for_the_exit_code() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_failure_during_the_stop_costs_only_its_own_message() {
+async fn contract_c101_a_failure_during_the_stop_costs_only_its_own_message() {
     let (node, journal) = start(Place::Supervised, &[Plan::new("worker")]).await;
     for _ in 0..4 {
         fill("worker", 20, MILLISECOND * 100);
@@ -323,7 +323,7 @@ async fn c101_a_failure_during_the_stop_costs_only_its_own_message() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn c101_a_supervised_task_is_cancelled_at_once() {
+async fn contract_c101_a_supervised_task_is_cancelled_at_once() {
     let node = Node::start_local().await;
     let tasks = TaskSupervisor::new("tasks");
     tasks.start().await.unwrap();
