@@ -29,6 +29,9 @@ const HOST_CRATE: &str = "noex_placement::";
 const LATE_BACKLOG_PARTS: u32 = 16;
 const LATE_BACKLOG_MIN: Duration = Duration::from_millis(10);
 
+/// A late server without a parent gets at most this part of the time that is left for all servers.
+const LATE_ROOT_PARTS: u32 = 4;
+
 /// When a process that is asked to stop is out of time.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -372,7 +375,8 @@ impl StopWatch {
     fn hurry_time(&self, state: &State) -> Option<Instant> {
         let left = state.time_of(StopMark::Trees)?.duration_since(self.asked);
         let share = (left / LATE_BACKLOG_PARTS).max(LATE_BACKLOG_MIN);
-        let own = self.asked + self.root_time.unwrap_or(share);
+        let most = state.time_of(StopMark::Servers)?.duration_since(self.asked) / LATE_ROOT_PARTS;
+        let own = self.asked + self.root_time.map_or(share, |time| time.min(most));
         Some(state.time_of(StopMark::Backlogs)?.max(own))
     }
 
