@@ -324,8 +324,7 @@ async fn run_node(
 
     let last_signal = async {
         if is_lifted {
-            let signal = signals.next().await;
-            noex_core::info!(signal, "signal received: the shutdown now has a deadline");
+            late_request(&mut signals, &root_failure).await;
             node.local().fix_stop_deadline();
         }
         signals.next().await
@@ -375,6 +374,20 @@ async fn interruption(signals: &mut StopSignals) {
             noex_core::info!("shutdown requested: shutting down");
         }
     }
+}
+
+/// Waits for anything that starts the exit timer, during a shutdown whose deadline is lifted.
+async fn late_request(signals: &mut StopSignals, root_failure: &RootFailure) {
+    let cause = tokio::select! {
+        biased;
+        signal = signals.next() => {
+            noex_core::info!(signal, "signal received: the shutdown now has a deadline");
+            return;
+        }
+        () = shutdown_request::requested_of_program() => "request",
+        () = root_failure.happened() => "failure",
+    };
+    noex_core::info!(cause, "the shutdown now has a deadline");
 }
 
 fn report_killed(node: &LocalNode, killed: u64) {
