@@ -598,6 +598,11 @@ impl LocalNode {
         &self.0.skipped
     }
 
+    /// Returns the serial number of the newest pid.
+    pub(super) fn last_serial(&self) -> u64 {
+        self.0.serial.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn next_pid(&self) -> Pid {
         let serial = self.0.serial.fetch_add(1, Ordering::Relaxed) + 1;
         Pid::new(self.0.creation, serial)

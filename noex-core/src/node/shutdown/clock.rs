@@ -25,6 +25,8 @@ pub(super) struct State {
     is_planned: bool,
     /// From when the budget counts. `None` until the node stops.
     origin: Option<Instant>,
+    /// The serial number of the newest process when the node began to stop.
+    pub(super) last_serial: Option<u64>,
     pub(super) last_progress: Option<Instant>,
     /// The processes that wait for the stop of their children, each with the number of these.
     pub(super) waiters: SortedMap<Pid, usize>,
@@ -78,7 +80,10 @@ impl LocalNode {
     #[doc(hidden)]
     pub fn begin_stop(&self, asked: Instant) {
         let clock = self.stop_clock();
-        clock.state.lock().origin = Some(asked);
+        let mut state = clock.state.lock();
+        state.origin = Some(asked);
+        state.last_serial = Some(self.last_serial());
+        drop(state);
         clock.begun.notify_waiters();
     }
 

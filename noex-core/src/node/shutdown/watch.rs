@@ -70,6 +70,8 @@ pub struct StopWatch {
     patience: Option<Duration>,
     deadline: Option<Instant>,
     is_hurried: bool,
+    /// Whether its progress is also that of the node.
+    is_part_of_stop: bool,
 }
 
 impl LocalNode {
@@ -89,6 +91,7 @@ impl LocalNode {
         let patience = state.budget.patience();
         let standstill = &state.standstill;
         let shared_end = standstill.end_of(pid, counts.taken, patience, now.into_std());
+        let last_serial = state.last_serial;
         drop(state);
 
         StopWatch {
@@ -110,7 +113,26 @@ impl LocalNode {
             patience: None,
             deadline: None,
             is_hurried: false,
+            is_part_of_stop: last_serial.is_none_or(|last| self.is_part_of_stop(waiter, pid, last)),
         }
+    }
+
+    /// Returns `false` for a process that is newer than the stop of the node, below an older one that
+    /// keeps running. That one could start and stop such processes for ever.
+    fn is_part_of_stop(&self, waiter: Option<Pid>, pid: Pid, last_serial: u64) -> bool {
+        let is_old = |pid: Pid| pid.creation() == self.creation() && pid.serial() <= last_serial;
+        if is_old(pid) {
+            return true;
+        }
+        let parent = waiter.or_else(|| self.parent_of(pid));
+        let old =
+            std::iter::successors(parent, |pid| self.parent_of(*pid)).find(|pid| is_old(*pid));
+        old.and_then(|pid| self.process(pid)).is_none_or(|process| {
+            let mailbox = process.mailbox();
+            mailbox.header.is_stop_queued()
+                || mailbox.is_stopping_owned()
+                || mailbox.has_lost_parent()
+        })
     }
 
     /// Returns the servers in a handler that may be asked to stop after `pid`, with their counts.
@@ -255,7 +277,9 @@ impl StopWatch {
     fn note_progress(&mut self, now: Instant) {
         self.since = now;
         self.shared_end = None;
-        self.clock.state.lock().note_progress(now);
+        if self.is_part_of_stop {
+            self.clock.state.lock().note_progress(now);
+        }
     }
 
     /// Returns when to look again, or `None` if the process is out of time.
@@ -276,9 +300,13 @@ impl StopWatch {
                 return None;
             }
             self.since = now;
-            state.note_progress(now);
+            if self.is_part_of_stop {
+                state.note_progress(now);
+            }
         }
-        if matches!(self.rule, StopRule::Within(limit) if limit < Duration::MAX) {
+        if self.is_part_of_stop
+            && matches!(self.rule, StopRule::Within(limit) if limit < Duration::MAX)
+        {
             // The program has granted this time, so a lifted deadline must not take it away.
             state.note_progress(now);
         }
