@@ -145,8 +145,9 @@ impl LocalNode {
             let began = Instant::now();
             let mut asked = vec![ask(root)];
             if let Some(alone) = order.time_alone(root.server, deadline() - began) {
-                let first = timeout_at(began + alone, asked[0].ends_in_time());
-                if first.await.is_err() {
+                // A lifted deadline moves with each progress, and this time moves with it.
+                let reserve = (deadline() - began).saturating_sub(alone);
+                if outlasts(&mut asked[0], &|| deadline() - reserve).await {
                     let together = order.take_type(root.server);
                     self.log_together(&together);
                     for root in together {
@@ -316,5 +317,18 @@ impl LocalNode {
     fn kill(&self, pid: Pid) {
         let linked = false;
         self.exit_signal(pid, self.pid(), ExitReason::Killed, linked);
+    }
+}
+
+/// Returns `true` if the process is still stopping at `time`, which can become later meanwhile.
+async fn outlasts(watch: &mut StopWatch, time: &(dyn Fn() -> Instant + Sync)) -> bool {
+    loop {
+        let end = time();
+        if timeout_at(end, watch.ends_in_time()).await.is_ok() {
+            return false;
+        }
+        if time() <= end {
+            return true;
+        }
     }
 }

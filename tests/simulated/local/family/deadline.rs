@@ -121,6 +121,15 @@ async fn contract_c101_a_lifted_deadline_leaves_time_for_minutes_of_work() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_lifted_deadline_keeps_the_order_of_servers_of_one_type() {
+    let (node, journal) = start(Place::Alone, &[Plan::new("older"), Plan::new("worker")]).await;
+    fill("worker", 30, SECOND);
+
+    stop(&node, StopBudget::DIRECT.lifted()).await;
+    assert_eq!(journal.names(Event::Terminated), ["worker", "older"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn contract_c101_a_signal_gives_a_lifted_stop_a_deadline() {
     let (node, _journal) = start(Place::Supervised, &[Plan::new("worker")]).await;
     fill("worker", 200, SECOND);
