@@ -223,13 +223,12 @@ pub fn calls_timeout(left: Duration, patience: Duration) -> Duration {
 
 /// Returns how long linked children and queued calls have after the last moves of entities.
 #[must_use]
-pub const fn last_orphans_timeout(left: Duration, has_store: bool) -> Duration {
-    let reserve = if has_store {
-        STORE_TIMEOUT_MAX
+pub fn last_orphans_timeout(left: Duration, has_store: bool) -> Duration {
+    if has_store {
+        left.saturating_sub(STORE_TIMEOUT_MAX).max(left / 3)
     } else {
-        REGISTRY_TIMEOUT_MAX
-    };
-    left.saturating_sub(reserve)
+        left.saturating_sub(REGISTRY_TIMEOUT_MAX)
+    }
 }
 
 /// Returns how long other nodes have to confirm the last published values.
