@@ -120,9 +120,6 @@ impl ApplicationServer {
                     hook = name,
                     "application hook timed out: killing it, skipping later hooks"
                 );
-                if let Some(node) = node {
-                    node.count_overdue_kills(1);
-                }
                 // Don't wait until the task has ended, because the hook may block its thread.
                 drop(Task::spawn_unlinked(task.shutdown(Duration::ZERO)));
             }
