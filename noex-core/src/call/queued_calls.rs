@@ -87,8 +87,15 @@ impl LocalNode {
     #[doc(hidden)]
     pub async fn queued_calls_answered(&self) {
         if let Some(calls) = self.extension::<QueuedCalls>() {
+            // Only a new low is progress, so that new calls can't postpone a lifted deadline for ever.
+            let mut fewest = calls.0.lock().count_open();
             while calls.is_worth_waiting() {
                 sleep(CHECK_INTERVAL).await;
+                let open = calls.0.lock().count_open();
+                if open < fewest {
+                    fewest = open;
+                    self.note_stop_progress();
+                }
             }
         }
     }
