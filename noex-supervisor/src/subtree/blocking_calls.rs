@@ -1,4 +1,4 @@
-//! Fails the calls to kept names that would deadlock, because the worker only starts after its
+//! Fails the calls to workers that would deadlock, because the worker only starts after its
 //! supervisor has stopped waiting for the caller.
 //!
 //! Such a cycle can close long after the call was sent, when a third process calls the caller. So a
@@ -15,7 +15,8 @@ use noex_gen_server::mail::Mail;
 use noex_registry::Refusal;
 use tokio::time::sleep;
 
-use super::Branch;
+use super::names::names_of;
+use super::{Branch, WorkerKey};
 use crate::tasks::Tasks;
 
 /// The time between two checks. It doubles while they find nothing.
@@ -52,11 +53,11 @@ impl Branch {
     /// Returns `None` if no call had to fail.
     fn check_calls(&self, node: &LocalNode) -> Option<Refusal> {
         let supervisor = self.line[0];
-        let names = self.subtree.names_behind(node, supervisor);
+        let keys = self.subtree.keys_behind(node, supervisor);
 
         // Finding the blockers is expensive, and most of the time no call waits.
         let mut has_calls = false;
-        self.withdraw(&names, &mut |mail| {
+        self.withdraw(&keys, &mut |mail| {
             has_calls |= mail.is_call();
             false
         });
@@ -65,14 +66,14 @@ impl Branch {
         }
 
         let blockers = Blockers::of(node, supervisor);
-        let calls = self.withdraw(&names, &mut |mail| mail.is_call_of(node, &blockers));
+        let calls = self.withdraw(&keys, &mut |mail| mail.is_call_of(node, &blockers));
         if calls.is_empty() {
             return None;
         }
 
         // The handlers of the caller's other messages would probably fail in the same way.
         self.subtree.urge_all(node);
-        let names = names.into_iter().map(|(name, _)| name).collect();
+        let names = names_of(keys.iter().map(|(key, _)| key));
         let refusal = Refusal::new(node, names, Some(blockers));
         for call in calls {
             call.fail(node, &CallError::NoProcess);
@@ -80,20 +81,22 @@ impl Branch {
         Some(refusal)
     }
 
-    /// Takes out those of the messages that wait for `names` which are `wanted`.
+    /// Takes out those of the messages that wait for `keys` which are `wanted`.
     fn withdraw(
         &self,
-        names: &[(Arc<str>, Seat)],
+        keys: &[(WorkerKey, Seat)],
         wanted: &mut dyn FnMut(&Mail) -> bool,
     ) -> Vec<Mail> {
         let mut withdrawn = Vec::new();
-        for (name, seat) in names {
+        for (key, seat) in keys {
             let mut remains = seat.lock();
             let mut waiting = Vec::from(mem::take(&mut remains.mail));
             withdrawn.extend(waiting.extract_if(.., |mail| wanted(mail)));
             remains.mail = waiting.into();
             drop(remains);
-            withdrawn.extend(self.keeper.withdraw(name, wanted));
+            if let WorkerKey::Name(name) = key {
+                withdrawn.extend(self.keeper.withdraw(name, wanted));
+            }
         }
         withdrawn
     }

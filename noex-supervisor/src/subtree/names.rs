@@ -213,23 +213,22 @@ impl Subtree {
         orphans
     }
 
-    /// Returns the names without a process that can't get one before `supervisor` continues, each
+    /// Returns the keys without a process that can't get one before `supervisor` continues, each
     /// with its seat.
-    pub(super) fn names_behind(&self, node: &LocalNode, supervisor: Pid) -> Vec<(Arc<str>, Seat)> {
+    pub(super) fn keys_behind(&self, node: &LocalNode, supervisor: Pid) -> Vec<(WorkerKey, Seat)> {
         let state = self.0.lock();
-        let mut names = Vec::new();
+        let mut keys = Vec::new();
         for (key, place) in &state.places {
-            let WorkerKey::Name(name) = key else { continue };
             let is_behind = match place.line.iter().position(|pid| node.is_alive(*pid)) {
                 Some(0) => false,
                 Some(nearest) => state.is_leaving || place.line[nearest] == supervisor,
                 None => true,
             };
             if is_behind {
-                names.push((Arc::clone(name), place.seat.clone()));
+                keys.push((key.clone(), place.seat.clone()));
             }
         }
-        names
+        keys
     }
 
     /// Returns the exit reason of a movable worker that is stopped now, if its next process should
