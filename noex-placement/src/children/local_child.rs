@@ -193,6 +193,12 @@ impl LocalChild {
     pub(super) fn pack(&mut self, node: &LocalNode, state: Option<Bytes>) -> Option<Bytes> {
         self.is_packed = true;
         let mut seats = self.subtree.seats();
+        for (key, seat) in &seats {
+            // A node of 0.1 ignores these messages, so the calls would wait until their timeouts.
+            if matches!(key, WorkerKey::Path(_)) {
+                fail_calls(node, seat);
+            }
+        }
         seats.retain(|(key, seat)| matches!(key, WorkerKey::Name(_)) || !is_empty(seat));
         let has_mail = !seats.is_empty() || !self.seat.lock().mail.is_empty();
         if state.is_none() && !has_mail {
@@ -463,6 +469,15 @@ fn decode_state(movable: Option<&Movable>, state: &Bytes) -> Result<State, CallE
 
 fn take_mail(seat: &Seat) -> Vec<Mail> {
     mem::take(&mut seat.lock().mail).into()
+}
+
+fn fail_calls(node: &LocalNode, seat: &Seat) {
+    let mut waiting = take_mail(seat);
+    let calls = Vec::from_iter(waiting.extract_if(.., |mail| mail.is_call()));
+    seat.lock().mail.extend(waiting);
+    for call in calls {
+        call.fail(node, &CallError::NoProcess);
+    }
 }
 
 /// Returns the messages that can be encoded, and fails the others.
