@@ -5,10 +5,13 @@
 //! | the program has kept its `TimerRef`, or may have | the next process could not cancel it |
 //! | the next process begins any work before its first message, or has clients | that work may set the timer again |
 //! | a condition in the next process sets an equal timer | the condition may be a skipped field that says whether the timer runs |
+//! | it may be part of a loop, and the next process may have begun one with the same variant | the same, and the fields of the cast can differ in each round |
 //!
 //! The cast has a protocol of its own, which a node of an older release drops.
 
 use std::any::Any;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::mem::discriminant;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -33,11 +36,21 @@ const SIZE_MAX: usize = 1 << 20;
 /// What each timer counts for, besides its cast.
 const TIMER_SIZE: usize = 64;
 
+/// Which new timer replaces one from before a move.
+#[derive(PartialEq, Eq)]
+pub(super) enum Likeness {
+    /// One with this encoded cast. A call or a cast has set the old timer.
+    Cast(Bytes),
+    /// One whose cast has this variant. The old timer may be part of a loop.
+    Variant(u64),
+}
+
 /// Encodes and decodes the casts of one type of server.
 #[derive(Debug)]
 pub(crate) struct CastCodec {
     encode: fn(&dyn Any) -> Option<Bytes>,
     decode: fn(&[u8]) -> Option<Message>,
+    variant: fn(&dyn Any) -> Option<u64>,
 }
 
 impl CastCodec {
@@ -49,6 +62,7 @@ impl CastCodec {
         Some(&Self {
             encode: encode_cast::<S>,
             decode: decode_cast::<S>,
+            variant: variant_of_cast::<S>,
         })
     }
 
@@ -58,6 +72,19 @@ impl CastCodec {
         };
         contained(|| (self.encode)(&**cast)).ok()?
     }
+
+    fn variant(&self, message: &Message) -> Option<u64> {
+        let Message::Cast(cast) = message else {
+            return None;
+        };
+        (self.variant)(&**cast)
+    }
+}
+
+/// Returns a number for the variant of a cast. It only has a meaning in this program.
+fn variant_of_cast<S: GenServer>(cast: &dyn Any) -> Option<u64> {
+    let cast = cast.downcast_ref::<Option<S::Cast>>()?.as_ref()?;
+    Some(BuildHasherDefault::<DefaultHasher>::default().hash_one(discriminant(cast)))
 }
 
 fn encode_cast<S: GenServer>(cast: &dyn Any) -> Option<Bytes> {
@@ -110,16 +137,31 @@ impl PendingWork {
         let Some(moving) = &mut state.moving else {
             return;
         };
+        let Some(variant) = codec.variant(&once.message) else {
+            return;
+        };
 
+        let of_loop = Likeness::Variant(variant);
+        let mut replaced = None;
         if state.origins.follows_move {
-            if let Some(cast) = codec.encode(&once.message) {
-                moving.replaceable.insert(timer, cast);
+            if moving.restarted.contains(&variant) {
+                replaced = Some(timer);
+            } else {
+                moving.replaceable.insert(timer, of_loop);
             }
-        } else if is_conditional
-            && !moving.replaceable.is_empty()
-            && let Some(cast) = codec.encode(&once.message)
-            && let Some((&moved, _)) = moving.replaceable.iter().find(|(_, old)| **old == cast)
-        {
+        } else if is_conditional || once.origin == Origin::Other {
+            moving.restarted.insert(variant);
+            if !moving.replaceable.is_empty() {
+                let equal = codec.encode(&once.message).map(Likeness::Cast);
+                replaced = moving
+                    .replaceable
+                    .iter()
+                    .find(|(_, old)| **old == of_loop || equal.as_ref() == Some(*old))
+                    .map(|(moved, _)| *moved);
+            }
+        }
+
+        if let Some(moved) = replaced {
             drop(guard);
             self.forget(moved);
             node.cancel_timer(owner, moved);
@@ -221,10 +263,13 @@ impl PendingWork {
         let Ok(Some(message)) = contained(|| (codec.decode)(&moved.cast)) else {
             return;
         };
-        let origin = if moved.delays_idle_stop {
-            Origin::Request
+        let Some(variant) = codec.variant(&message) else {
+            return;
+        };
+        let (origin, likeness) = if moved.delays_idle_stop {
+            (Origin::Request, Likeness::Cast(moved.cast))
         } else {
-            Origin::Other
+            (Origin::Moved, Likeness::Variant(variant))
         };
         let entry = Entry::Once(Once {
             message,
@@ -235,7 +280,7 @@ impl PendingWork {
         let mut state = self.state.lock();
         let timer = node.start_timer(owner, moved.left);
         state.timers.insert(timer, Contained::new(entry));
-        state.moving().replaceable.insert(timer, moved.cast);
+        state.moving().replaceable.insert(timer, likeness);
     }
 }
 

@@ -9,6 +9,8 @@ pub(crate) enum Origin {
     Request,
     /// A continuation of the start, or the work that it has begun. The next process does the same.
     Start,
+    /// The handler of a timer that has moved here, or the work that it has begun.
+    Moved,
     Other,
 }
 
@@ -18,7 +20,8 @@ pub(super) struct Origins {
     is_continuation: bool,
     /// Whether the callback takes the message of work with [`Origin::Start`].
     follows_start: bool,
-    /// Whether the callback takes the message of a timer that has moved, or of its successors.
+    /// Whether the callback takes the message of a timer that has moved, or of work with
+    /// [`Origin::Moved`].
     pub(super) follows_move: bool,
     /// Whether the server has begun a continuation, a timer or a task before its first message.
     pub(super) has_start_work: bool,
@@ -30,6 +33,7 @@ impl Origins {
         self.has_start_work |= last_message.is_none();
         match last_message {
             _ if self.follows_start => Origin::Start,
+            _ if self.follows_move => Origin::Moved,
             None if self.is_continuation => Origin::Start,
             Some(
                 MessageKind::Call
@@ -48,6 +52,7 @@ impl Origins {
     /// Records that the server takes the message of a timer or a task with this `origin`.
     pub(super) const fn begin_own_message(&mut self, origin: Origin) {
         self.follows_start = matches!(origin, Origin::Start);
+        self.follows_move = matches!(origin, Origin::Moved);
     }
 
     /// Returns `true` if [`end_message`](Self::end_message) has something to forget.

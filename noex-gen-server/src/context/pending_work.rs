@@ -6,11 +6,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bytes::Bytes;
 use noex_core::inspect::MessageKind;
 use noex_core::mailbox::Info;
 use noex_core::process::Contained;
-use noex_core::sorted::SortedMap;
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::trace::Step;
 use noex_core::{ExitReason, LocalNode, Pid, TimerRef, TraceContext};
 use once_cell::race::OnceBox;
@@ -18,7 +17,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::move_wait::MoveWait;
-use super::moving_timers::CastCodec;
+use super::moving_timers::{CastCodec, Likeness};
 use super::origin::{Origin, Origins};
 use crate::GenServer;
 use crate::connections::AnyClients;
@@ -79,9 +78,10 @@ pub(super) struct State {
 pub(super) struct Moving {
     pub(super) wait_request: Option<WaitRequest>,
     pub(super) wait: Option<MoveWait>,
-    /// The encoded casts of the timers that have moved here, and of those that their handlers have
-    /// set.
-    pub(super) replaceable: SortedMap<TimerRef, Bytes>,
+    /// The timers that have moved here, and those with [`Origin::Moved`].
+    pub(super) replaceable: SortedMap<TimerRef, Likeness>,
+    /// The variants of the casts for which this process may have begun a loop of its own.
+    pub(super) restarted: SortedSet<u64>,
 }
 
 /// The message that a timer or a task delivers to its server.
@@ -591,7 +591,8 @@ impl State {
             Entry::Once(once) => {
                 self.note_type(&once.message);
                 self.origins.begin_own_message(once.origin);
-                self.origins.follows_move = self.take_replaceable(timer);
+                let has_moved = self.take_replaceable(timer);
+                self.origins.follows_move |= has_moved;
                 Some(Expired::Message(once.message, once.trace))
             }
             Entry::Every { .. } => None,
