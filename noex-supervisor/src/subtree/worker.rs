@@ -8,11 +8,12 @@ use std::sync::Arc;
 
 use noex_core::mailbox::Info;
 use noex_core::process::{Keep, KeptMailbox};
+use noex_core::stop_budget::child_backlog;
 use noex_core::{CallError, EventKind, LocalNode, NameError, Pid, report};
 use noex_gen_server::durable::format_of;
 use noex_gen_server::ending::Seat;
 use noex_gen_server::mail::{Mail, take_unstarted};
-use noex_gen_server::moving::stop_request;
+use noex_gen_server::moving::{stop_request, wait_request};
 use noex_gen_server::{GenServer, Name, Start};
 use noex_registry::Refusal;
 use parking_lot::Mutex;
@@ -20,6 +21,7 @@ use tokio::time::Instant;
 
 use super::names::{clear_seat, names_of};
 use super::{Branch, Subtree, WorkerKey};
+use crate::Shutdown;
 
 /// Takes the messages out of a process that was never started.
 type TakeMail = fn(&LocalNode, Pid) -> Vec<Mail>;
@@ -77,6 +79,18 @@ impl Worker {
             subtree.note_stopping(last.pid, with_state.clone());
         }
         with_state.map(stop_request)
+    }
+
+    /// Makes the next stop of `pid` wait for its late replies and tasks, if the tree moves. All workers
+    /// share one deadline, because they stop one after the other.
+    pub(crate) fn allow_wait(&self, pid: Pid, shutdown: Shutdown) {
+        let Some(mut deadline) = self.branch.subtree.backlog_deadline() else {
+            return;
+        };
+        if let Shutdown::After(limit) = shutdown {
+            deadline = deadline.min(Instant::now() + child_backlog(limit));
+        }
+        self.node.post_urgent(pid, wait_request(Some(deadline)));
     }
 
     /// Fails the calls of this node to the child's global names, until it starts again.

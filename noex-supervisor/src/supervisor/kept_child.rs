@@ -97,6 +97,11 @@ impl KeptChild {
         let with_state = worker
             .as_ref()
             .and_then(|worker| worker.begin_stop(is_final));
+        if with_state.is_some()
+            && let Some(worker) = &worker
+        {
+            worker.allow_wait(pid, shutdown);
+        }
         async move {
             // The messages that are left at the deadline go to the next process.
             let mut urging = Tasks::default();
