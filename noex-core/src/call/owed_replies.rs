@@ -68,6 +68,30 @@ impl OwedReplies {
         }
     }
 
+    /// Returns `true` if no call is left, without checking whether the callers still wait.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.local.is_empty() && self.encoded.is_empty()
+    }
+
+    /// Returns `true` if a caller still waits. Unlike [`count`](Self::count), it stops at the first.
+    pub fn has_waiting(&mut self, node: &LocalNode) -> bool {
+        while let Some((_, call)) = self.local.first_key_value() {
+            if call.is_waiting() {
+                return true;
+            }
+            self.local.pop_first();
+        }
+        let calls = node.inbound_calls();
+        while let Some(call) = self.encoded.first() {
+            if calls.receiver(*call).is_some() {
+                return true;
+            }
+            self.encoded.pop_first();
+        }
+        false
+    }
+
     /// Returns the number of the calls whose callers still wait.
     pub fn count(&mut self, node: &LocalNode) -> usize {
         self.local.retain(|_, call| call.is_waiting());

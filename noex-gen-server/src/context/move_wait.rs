@@ -108,7 +108,7 @@ impl PendingWork {
         limit: Option<Instant>,
     ) -> Option<DelayedStop> {
         let first_tasks = self.tasks.awaited();
-        if replies.count(node) == 0 && self.tasks.count_open(node, &first_tasks) == 0 {
+        if !replies.has_waiting(node) && !self.tasks.has_open(node, &first_tasks) {
             return Some(stop);
         }
 
@@ -140,8 +140,8 @@ impl PendingWork {
         }
         let wait = state.moving().wait.as_mut().expect("the server waits");
         let mailbox = wait.look_through(item_at);
-        let owes_replies = wait.replies.count(node) > 0;
-        let has_tasks = self.tasks.count_open(node, &wait.first_tasks) > 0;
+        let owes_replies = wait.replies.has_waiting(node);
+        let has_tasks = self.tasks.has_open(node, &wait.first_tasks);
         if wait.is_overdue(node) || !(owes_replies || has_tasks) {
             node.post_urgent(owner, Info::Timer(wait.check));
             return Some(0);
@@ -166,8 +166,9 @@ impl PendingWork {
         }
         node.cancel_timer(owner, timer);
 
-        let open = wait.replies.count(node) + self.tasks.count_open(node, &wait.first_tasks);
-        if open == 0 || wait.is_overdue(node) {
+        let is_open =
+            wait.replies.has_waiting(node) || self.tasks.has_open(node, &wait.first_tasks);
+        if !is_open || wait.is_overdue(node) {
             drop(state);
             return Checked::Over(self.end_wait(node, owner));
         }
@@ -228,10 +229,14 @@ struct Firsts {
 }
 
 impl MoveWait {
-    /// Looks at all items of the mailbox. Its calls are not owed, because they move.
+    /// Looks at the items of the mailbox. Its calls are not owed, because they move. If no reply is
+    /// owed, only [`Firsts::own`] matters, so the search ends there.
     fn look_through<'a>(&mut self, item_at: &dyn Fn(usize) -> Option<QueuedItem<'a>>) -> Firsts {
         let mut firsts = Firsts::default();
         for index in 0.. {
+            if firsts.own.is_some() && self.replies.is_empty() {
+                break;
+            }
             let is_cast = match item_at(index) {
                 None => break,
                 Some(QueuedItem::Request(None)) => true,

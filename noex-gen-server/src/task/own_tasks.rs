@@ -215,17 +215,16 @@ impl OwnTasks {
     /// process begins the tasks of the start again, so they only count if they are `included`.
     pub(crate) fn count_open(&self, node: &LocalNode, included: &[Pid]) -> usize {
         let state = self.0.lock();
-        let is_open = |task: &&OwnTask| {
-            let is_wanted = match task.kind {
-                TaskKind::Spawn => true,
-                TaskKind::CastWhen => state.awaited.contains_key(&task.pid),
-                TaskKind::Attach => false,
-            };
-            is_wanted
-                && (task.origin != Origin::Start || included.binary_search(&task.pid).is_ok())
-                && node.is_alive(task.pid)
-        };
+        let is_open = |task: &&OwnTask| state.is_open(node, task, included);
         state.tasks.iter().flatten().filter(is_open).count()
+    }
+
+    /// Returns `true` if [`count_open`](Self::count_open) would find a task.
+    pub(crate) fn has_open(&self, node: &LocalNode, included: &[Pid]) -> bool {
+        let state = self.0.lock();
+        let is_open = |task: &OwnTask| state.is_open(node, task, included);
+        // The oldest tasks usually finish first.
+        state.tasks.iter().flatten().rev().any(is_open)
     }
 
     /// Counts a new task as unfinished, and returns the count.
@@ -248,6 +247,19 @@ impl OwnTasks {
         }
         let kind = TaskKind::Spawn;
         tasks.push(OwnTask { pid, origin, kind });
+    }
+}
+
+impl State {
+    fn is_open(&self, node: &LocalNode, task: &OwnTask, included: &[Pid]) -> bool {
+        let is_wanted = match task.kind {
+            TaskKind::Spawn => true,
+            TaskKind::CastWhen => self.awaited.contains_key(&task.pid),
+            TaskKind::Attach => false,
+        };
+        is_wanted
+            && (task.origin != Origin::Start || included.binary_search(&task.pid).is_ok())
+            && node.is_alive(task.pid)
     }
 }
 
