@@ -336,8 +336,6 @@ impl<M: Send + 'static> Inbox<M> {
         self.batch.get(index)
     }
 
-    /// Like [`poll_queue`](Self::poll_queue), but first handles control requests, such as one to
-    /// exit or to suspend the process, and logs the item if the process is traced.
     /// Takes in all queued items, so that [`peek`](Self::peek) shows them, and makes the next one
     /// wake the task of `cx`. Returns `true` if an urgent request or an exit comes before them.
     #[doc(hidden)]
@@ -361,6 +359,8 @@ impl<M: Send + 'static> Inbox<M> {
         self.batch.push_front(item);
     }
 
+    /// Like [`poll_queue`](Self::poll_queue), but first handles control requests, such as one to
+    /// exit or to suspend the process, and logs the item if the process is traced.
     #[cold]
     #[inline(never)]
     fn poll_watched(
