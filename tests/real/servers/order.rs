@@ -108,7 +108,7 @@ async fn contract_c98_queued_calls_outlive_a_node_that_stops_while_their_server_
                 calls.push(call.timeout(TIMEOUT).enqueue());
                 Probe::cast(probe, ProbeCast::Note(number + 1)).unwrap();
             }
-            noex::prelude::Agent::start(|| calls).await.unwrap();
+            Agent::start(|| calls).await.unwrap();
         })
         .await;
     sender.stop().await;
