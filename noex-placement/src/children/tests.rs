@@ -265,11 +265,12 @@ impl World {
     }
 
     fn exit(&mut self) -> Exit {
-        let reason = match self.below(5) {
+        let reason = match self.below(6) {
             0 => ExitReason::Normal,
             1 => ExitReason::Shutdown,
             2 => ExitReason::Moved,
             3 => ExitReason::NameConflict(WINNER),
+            4 => ExitReason::ShutdownWith("children were restarted too often".into()),
             _ => ExitReason::error("on purpose"),
         };
         Exit {

@@ -275,12 +275,12 @@ async fn contract_c96_a_node_that_is_silent_during_a_slow_init_keeps_no_copy() {
 }
 
 #[tokio::test]
-async fn contract_c96_an_init_that_calls_its_supervisor_is_logged_as_a_deadlock() {
+async fn contract_c96_an_init_that_calls_its_starting_supervisor_gets_an_error() {
     for child in ["asker", "asker:b"] {
         let tree = Tree::start();
         tree.order(&format!("start OneForOne {child}"));
-        let words = ["deadlock: ", "Supervisor", "Stage"];
-        eventually("a node names the deadlock", async || {
+        let words = ["a child can't start while a caller waits for it"];
+        eventually("a node fails the call", async || {
             tree.a.logged_times(&words) + tree.b.logged_times(&words) > 0
         })
         .await;

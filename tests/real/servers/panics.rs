@@ -1,4 +1,4 @@
-//! A server that panics: its callers get the reason at once, and its supervisor starts another one.
+//! A server that panics: its caller gets the reason at once, and its supervisor starts another one.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,8 @@ use test_servers::probe::{Probe, ProbeCall};
 use crate::nodes::mesh::{Mesh, ask, whereis};
 use crate::nodes::plan::{Plan, config};
 
-/// Makes `pid` panic while another call is in its queue. Both callers must get the reason in time.
+/// Makes `pid` panic while another call is in its queue. In time, the caller must get the reason, and
+/// the other call the answer of the next process.
 async fn panic(pid: Pid, message: &str) {
     const AT_ONCE: Duration = Duration::from_secs(1);
     // Keeps the server busy until both calls are in its mailbox.
@@ -27,7 +28,7 @@ async fn panic(pid: Pid, message: &str) {
     };
     assert_eq!(&*panic.message, message);
     assert!(panic.location.as_ref().unwrap().contains("probe.rs"));
-    assert_eq!(behind.unwrap_err(), culprit.unwrap_err());
+    assert_ne!(behind.unwrap().1, pid);
 }
 
 #[test]
