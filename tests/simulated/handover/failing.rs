@@ -140,6 +140,8 @@ fn contract_c101_the_casts_of_a_child_wait_while_its_init_fails_fifteen_times() 
         let cluster = Cluster::start(kind, &["a"]).await;
         world(|world| world.inits.insert(0, vec![Init::Fails; 15]));
         cluster.cast(CALLER, &[0], READ.taking(secs(1)).then(Then::Panic));
+        // The local casts must not overtake the one that panics.
+        sleep(secs(1) / 2).await;
         cluster.cast(CALLER, &[0; 10], ADD);
         cluster.cast("a", &[0; 10], ADD);
         sleep(secs(600)).await;

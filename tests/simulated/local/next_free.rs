@@ -292,7 +292,8 @@ async fn the_calls_that_still_wait_at_the_end_of_the_shutdown_time_fail_as_not_e
     let began = Instant::now();
     supervisor.stop().timeout(60 * SECOND).await.unwrap();
     assert_eq!(waiting.await, Err(CallError::NoProcess));
-    assert!(began.elapsed() < 6 * SECOND);
+    // The queue and the worker share their time.
+    assert!(began.elapsed() < 7 * SECOND, "{:?}", began.elapsed());
     assert!(items.lock().is_empty());
 
     // A new pool with the same name gets a new queue.

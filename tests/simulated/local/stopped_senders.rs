@@ -106,7 +106,7 @@ impl Sender {
 
     #[cast]
     fn crash(&self) {
-        panic!("on purpose");
+        unreachable!("on purpose");
     }
 
     #[cast]
