@@ -7,12 +7,12 @@ use std::time::Duration;
 use noex_core::sorted::SortedMap;
 use noex_core::stop_budget::{StopMark, TURN_MAX, turns_timeout};
 use noex_core::{CallError, LocalNode, report};
-use noex_durable::{Residences, Store, attempts_ended};
+use noex_durable::{Residences, attempts_ended};
 use noex_gen_server::GenServer;
 use noex_registry::HostName;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use super::backlogs::wait_for_backlogs;
 use super::server::Posted;
@@ -21,12 +21,6 @@ use crate::plan::Input;
 
 /// How many hosts begin to hand over their items together.
 const HOSTS_PER_TURN: usize = 3;
-
-/// How often a running step counts as progress, in a stop without a deadline.
-const STEP_PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
-
-/// For how long it does. The `timeout` of a job ends a step that hangs, but can be days.
-const STEP_PROGRESS_TIME_MAX: Duration = Duration::from_mins(10);
 
 /// Hands over the children of all distributed supervisors of `node` to other nodes. Returns when
 /// this is done, or after `limit`. Children that no other node can run stay on `node`.
@@ -62,23 +56,8 @@ pub async fn hand_over_by(node: &LocalNode) -> bool {
 /// mailboxes of the entities and children that no other host has taken. The caller limits the time.
 #[doc(hidden)]
 pub async fn wait_for_steps(node: &LocalNode) {
-    tokio::join!(wait_for_attempts(node), wait_for_backlogs(node));
+    tokio::join!(attempts_ended(node), wait_for_backlogs(node));
     wait_for_residences(node).await;
-}
-
-async fn wait_for_attempts(node: &LocalNode) {
-    let began = Instant::now();
-    while timeout(STEP_PROGRESS_INTERVAL, attempts_ended(node))
-        .await
-        .is_err()
-    {
-        // The time limit of an attempt does not run while it waits for the store.
-        let is_stalled =
-            Store::of(node).is_ok_and(|store| store.is_stalled(STEP_PROGRESS_INTERVAL));
-        if !is_stalled && began.elapsed() < STEP_PROGRESS_TIME_MAX {
-            node.note_stop_progress();
-        }
-    }
 }
 
 /// Waits until the attempts that workers have left behind have ended, and that is stored.

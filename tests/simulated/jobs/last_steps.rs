@@ -10,8 +10,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::lab::Function::{Limited, Plain};
 use crate::lab::{
-    Act, TIMEOUT, add_host, attempts, done, effects, final_results, laboratory, millis, secs,
-    slow_step, step, submit, until, world,
+    Act, add_host, attempts, done, effects, final_results, laboratory, millis, secs, slow_step,
+    step, submit, until, world,
 };
 
 /// Returns once the first of two steps has begun, which takes this `time`.
@@ -90,26 +90,23 @@ async fn contract_c101_a_short_job_finishes_on_the_last_host() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn contract_c101_a_long_step_finishes_with_more_time_or_without_a_deadline() {
-    let direct = StopBudget::DIRECT;
-    for budget in [direct.with_extra_time(secs(120)), direct.lifted()] {
-        let net = laboratory(0, &["b"]).await;
-        let id = begin_job(&net, secs(28)).await;
-        add_host(&net, "c").await;
-        stop(&net, budget).await;
-        assert_each_step_has_run_once(&net, id).await;
-    }
+async fn contract_c101_a_long_step_finishes_with_more_time() {
+    let net = laboratory(0, &["b"]).await;
+    let id = begin_job(&net, secs(28)).await;
+    add_host(&net, "c").await;
+    stop(&net, StopBudget::DIRECT.with_extra_time(secs(120))).await;
+    assert_each_step_has_run_once(&net, id).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn contract_c101_a_hung_job_is_interrupted_at_the_deadline_or_else_at_its_timeout() {
+async fn contract_c101_a_hung_job_is_interrupted_even_without_a_deadline() {
     let direct = StopBudget::DIRECT;
-    for (budget, limit) in [(direct, secs(11)), (direct.lifted(), TIMEOUT + secs(1))] {
+    for budget in [direct, direct.lifted()] {
         let net = laboratory(0, &["b"]).await;
         let id = submit(&net, Plain, vec![Act::HangUntil(1)]).await;
         until(|| attempts(id).len() == 1).await;
         let time = stop(&net, budget).await;
-        assert!(time < limit, "{time:?}");
+        assert!(time < secs(11), "{time:?}");
         add_host(&net, "c").await;
         assert_eq!(final_results(&net).await, [done(id)]);
     }

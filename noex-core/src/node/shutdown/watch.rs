@@ -412,7 +412,7 @@ impl StopWatch {
     fn end(&self, state: &State) -> Option<Instant> {
         let patience = self.patience.unwrap_or_else(|| state.budget.patience());
         let by_rule = match self.rule {
-            StopRule::Progress => self.shared_end.or(self.since.checked_add(patience)),
+            StopRule::Progress => self.shared_end.or_else(|| self.since.checked_add(patience)),
             StopRule::Within(limit) => self.asked.checked_add(limit),
             StopRule::Unlimited => None,
         };
