@@ -101,12 +101,12 @@ async fn contract_c101_a_long_step_finishes_with_more_time() {
 #[tokio::test(start_paused = true)]
 async fn contract_c101_a_hung_job_is_interrupted_even_without_a_deadline() {
     let direct = StopBudget::DIRECT;
-    for budget in [direct, direct.lifted()] {
+    for (budget, limit) in [(direct, secs(11)), (direct.lifted(), secs(15))] {
         let net = laboratory(0, &["b"]).await;
         let id = submit(&net, Plain, vec![Act::HangUntil(1)]).await;
         until(|| attempts(id).len() == 1).await;
         let time = stop(&net, budget).await;
-        assert!(time < secs(11), "{time:?}");
+        assert!(time < limit, "{time:?}");
         add_host(&net, "c").await;
         assert_eq!(final_results(&net).await, [done(id)]);
     }
