@@ -12,7 +12,7 @@ use crate::id::Pid;
 use crate::node::LocalNode;
 use crate::sorted::{SortedMap, SortedSet};
 
-/// The calls that a process had received at some moment, and whose callers still wait.
+/// A snapshot of the unanswered calls of a process.
 #[derive(Debug, Default)]
 pub struct OwedReplies {
     local: SortedMap<(usize, u64), CallGuard>,
@@ -92,7 +92,7 @@ impl OwedReplies {
         false
     }
 
-    /// Returns the number of the calls whose callers still wait.
+    /// Returns how many of the calls are still open.
     pub fn count(&mut self, node: &LocalNode) -> usize {
         self.local.retain(|_, call| call.is_waiting());
         let calls = node.inbound_calls();

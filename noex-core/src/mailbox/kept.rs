@@ -1,4 +1,4 @@
-//! The mailbox of a supervised child: how its messages reach the next one, and whose they are.
+//! Passes a supervised child's messages to its next process, and tracks those that it sent itself.
 //!
 //! The rules are in `docs/design/kept-mailboxes.md`.
 

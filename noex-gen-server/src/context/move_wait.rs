@@ -48,7 +48,7 @@ pub(super) struct MoveWait {
     is_entity: bool,
     until: Instant,
     replies: OwedReplies,
-    /// The tasks whose results were awaited when the wait began.
+    /// The tasks that still owed a result when the wait began.
     first_tasks: Vec<Pid>,
     check: TimerRef,
     check_delay: Duration,

@@ -197,7 +197,7 @@ impl OwnTasks {
         self.0.lock().awaited.remove(&task)
     }
 
-    /// Returns the tasks whose results are awaited, in order.
+    /// Returns the tasks that still owe a result, in order.
     pub(crate) fn awaited(&self) -> Vec<Pid> {
         self.0.lock().awaited.keys().copied().collect()
     }

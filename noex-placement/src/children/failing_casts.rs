@@ -1,4 +1,4 @@
-//! The buffer for the casts of children whose starts have long been failing.
+//! Buffers the casts of children that keep failing to start.
 //!
 //! These casts give back their flow control credit, so that they slow no sender. This buffer limits
 //! them instead, for all children of a node together.

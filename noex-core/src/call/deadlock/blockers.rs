@@ -7,7 +7,7 @@ use crate::id::Pid;
 use crate::node::LocalNode;
 use crate::sorted::{SortedMap, SortedSet};
 
-/// The addresses of the processes of one node whose reply, start or exit a process was waiting for.
+/// The addresses of the local processes that one process was waiting for.
 #[doc(hidden)]
 #[derive(Debug, Clone)]
 pub struct Blockers(SortedSet<usize>);

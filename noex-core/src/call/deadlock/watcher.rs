@@ -221,7 +221,7 @@ impl Check<'_> {
         true
     }
 
-    /// Returns the call of a child whose exit the cycle waits for. If that call went on, the
+    /// If the cycle waits for a child to exit, returns that child's call. If it went on, the
     /// child would be killed, and lose its queued messages.
     fn call_that_delays_a_stop<'c>(
         &self,

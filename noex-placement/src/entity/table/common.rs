@@ -37,7 +37,7 @@ pub(crate) struct Common {
     pub(crate) awaiting_children: AtomicUsize,
     /// The size of the casts that wait because of the limit.
     pub(crate) limited_bytes: Arc<AtomicUsize>,
-    /// The size of the casts that wait for keys whose starts have long been failing.
+    /// The size of the casts that wait for keys that keep failing to start.
     pub(crate) failing_bytes: Arc<AtomicUsize>,
     /// Where and when an idle entity is looked for next.
     pub(crate) next_search: Mutex<Search>,

@@ -1,4 +1,4 @@
-//! The buffer for the casts of keys whose starts have long been failing.
+//! Buffers the casts of keys that keep failing to start.
 //!
 //! The casts of a key that has only failed for a short time are limited like all waiting messages,
 //! which slows their senders. That must not last, because it also slows the senders of other keys.
