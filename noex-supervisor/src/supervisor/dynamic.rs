@@ -28,8 +28,8 @@ use crate::supervisor::{ChildCounts, ChildInfo, ChildSpec, StartChildError, Term
 ///
 /// When the supervisor exits, it stops all children concurrently, so the shutdown takes only as
 /// long as the slowest child needs to stop. In other respects, it works like a
-/// [`Supervisor`](crate::Supervisor): it handles no other messages while it starts or stops a
-/// child, and a restarted child keeps its mailbox.
+/// [`Supervisor`](crate::Supervisor): it handles no other messages while it starts a child,
+/// and a restarted child keeps its mailbox.
 ///
 /// A child that keeps failing restarts with a backoff of up to 5 s. The supervisor never gives up,
 /// unless you set a [limit](DynamicSupervisorBuilder::intensity).
@@ -99,10 +99,7 @@ impl GenServer for DynamicSupervisor {
                 let answer = self.0.request(Input::StartChild(spec.0)).await;
                 reply.send(answer.into_started());
             }
-            DynamicSupervisorCall::TerminateChild(pid, reply) => {
-                let answer = self.0.request(Input::TerminatePid(pid)).await;
-                reply.send(answer.into_terminated());
-            }
+            DynamicSupervisorCall::TerminateChild(pid, reply) => self.0.terminate(pid, reply).await,
         }
         Flow::Continue
     }
@@ -259,8 +256,8 @@ pub trait DynamicSupervisorClient: Dest<DynamicSupervisor> + Sync {
     /// Stops and removes the child with the given `pid`. If the child is waiting to be restarted,
     /// pass the pid that it had before it exited.
     ///
-    /// The child first handles its queued messages, and the supervisor does nothing else meanwhile.
-    /// To keep the supervisor free, call `stop` on a transient or temporary child instead.
+    /// The child first handles its queued messages. Until it has exited, it is listed as running,
+    /// and counts towards `max_children`. The supervisor serves other requests meanwhile.
     ///
     /// # Errors
     /// Fails with a [`TerminateChildError`].

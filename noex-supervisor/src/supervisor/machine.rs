@@ -79,6 +79,11 @@ impl Machine {
             Input::StartChild(spec) => self.start_child(spec),
             Input::TerminateChild(id) => self.terminate_child(id),
             Input::TerminatePid(pid) => self.terminate_pid(pid),
+            Input::Terminated(pid) => {
+                if let Some(child) = self.children.find_running(pid) {
+                    self.child_finished(&Arc::clone(&child.spec.id));
+                }
+            }
             Input::RestartChild(id) => self.restart_child(id),
             Input::DeleteChild(id) => self.delete_child(&id),
             Input::Shutdown => self.end(ExitReason::Shutdown),
@@ -497,12 +502,16 @@ impl Machine {
         }
     }
 
-    fn restart(&mut self, id: &str, now: Instant) {
+    fn restart(&mut self, id: &ChildId, now: Instant) {
         if !self.admit_restart(id, now) {
             return self.end(giving_up::restarted_too_often(id));
         }
+        self.work = Work::Restarting(Arc::clone(id));
         let affected: Vec<&Child> = match self.rules.strategy {
-            Strategy::OneForOne => self.children.find(id).into_iter().collect(),
+            Strategy::OneForOne => {
+                self.begin_attempt(id, now);
+                return self.steps.push_back(Step::Start(Arc::clone(id)));
+            }
             Strategy::OneForAll => self.children.iter().collect(),
             Strategy::RestForOne => self.children.iter_from(id).collect(),
         };
@@ -524,7 +533,6 @@ impl Machine {
                 child.attempts.begin(now);
             }
         }
-        self.work = Work::Restarting(id.into());
     }
 
     /// Stops all children, and then ends the supervisor.
@@ -670,6 +678,8 @@ pub(super) enum Input {
     /// Request: stop the child that runs as this process, or that ran as this process and waits for
     /// a restart.
     TerminatePid(Pid),
+    /// A child has ended that was stopped on request, but without an [`Output::Stop`].
+    Terminated(Pid),
     /// Request: start a stopped child.
     RestartChild(ChildId),
     /// Request: remove a stopped child.

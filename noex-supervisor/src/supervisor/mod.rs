@@ -13,6 +13,7 @@ mod giving_up;
 mod nested_start;
 mod kept_child;
 mod notices;
+mod termination;
 mod shell;
 mod server;
 mod error;

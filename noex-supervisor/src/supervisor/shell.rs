@@ -32,6 +32,7 @@ use super::lost_node::LossWindow;
 use super::machine::{AfterExit, Input, Machine, Output, SupervisorKind, WaitingMail, Work};
 use super::notices::{ChildNotice, Notices};
 use super::taken_name::{FailedStart, TakenName};
+use super::termination::{TerminateReply, Terminated, Termination};
 use crate::machine_timer::{MachineTimer, Tick};
 use crate::outages::{Failure, Outages, SLOW_START, watch_start};
 use crate::root_failure::gave_up;
@@ -56,6 +57,7 @@ pub(super) struct Shell {
     kept: SortedMap<ChildId, KeptChild>,
     /// Replaces the entry in `kept` while a dynamic child runs as its first process.
     parked: SortedMap<Pid, ParkedMailbox>,
+    terminations: SortedMap<Pid, Termination>,
     /// How long the starts have taken that have failed while the supervisor stops.
     wasted_time: Duration,
     /// Whether the exits of children become notices.
@@ -114,6 +116,7 @@ impl Shell {
             notices: Notices::default(),
             kept: SortedMap::new(),
             parked: SortedMap::new(),
+            terminations: SortedMap::new(),
             wasted_time: Duration::ZERO,
             watches_exits: false,
             branch,
@@ -138,6 +141,25 @@ impl Shell {
             .expect("the machine answers requests while it is idle")
     }
 
+    /// Stops and removes a child of a dynamic supervisor, which serves other requests meanwhile.
+    pub(super) async fn terminate(&mut self, pid: Pid, reply: TerminateReply) {
+        let Some(child) = self.machine.children().find_running(pid) else {
+            let answer = self.request(Input::TerminatePid(pid)).await;
+            return reply.send(answer.into_terminated());
+        };
+
+        let ChildSpec { id, shutdown, .. } = &child.spec;
+        let termination = self.terminations.entry(pid).or_insert_with(|| {
+            noex_core::debug!(supervisor = %self.pid, child = %Escaped(id), %pid, "stopping child");
+            let kept = match self.parked.remove(&pid) {
+                Some(parked) => Some(KeptChild::new(Arc::clone(id), parked.unpark(), None)),
+                None => self.kept.remove(id),
+            };
+            Termination::begin(&self.node, self.pid, pid, *shutdown, kept)
+        });
+        termination.replies.push(reply);
+    }
+
     /// Handles an exit, a notice or a time-out. Returns whether the supervisor goes on.
     pub(super) async fn handle_info(&mut self, info: Info) -> Flow {
         let outcome = match info {
@@ -147,6 +169,12 @@ impl Shell {
             }
             Info::Exit(exit) => {
                 self.handle_exit(exit.from, exit.reason);
+                self.perform().await
+            }
+            Info::Other(posted) if posted.is::<Terminated>() => {
+                if let Some(Terminated(pid)) = posted.downcast_ref() {
+                    self.end_termination(*pid);
+                }
                 self.perform().await
             }
             Info::Other(posted) if posted.is::<Tick>() => {
@@ -180,13 +208,29 @@ impl Shell {
     pub(super) async fn shut_down(&mut self) {
         // The process is ending already, and has its exit reason.
         let _ended = self.handle(Input::Shutdown).await;
+        while let Some(pid) = self.terminations.keys().next().copied() {
+            self.end_termination(pid);
+        }
     }
 
     pub(super) const fn children(&self) -> &Children {
         self.machine.children()
     }
 
+    /// Removes the child if it was terminated on request, and returns `true` in that case.
+    fn end_termination(&mut self, pid: Pid) -> bool {
+        let Some(termination) = self.terminations.remove(&pid) else {
+            return false;
+        };
+        self.machine.handle_input(Input::Terminated(pid), now());
+        termination.finish();
+        true
+    }
+
     fn handle_exit(&mut self, pid: Pid, reason: ExitReason) {
+        if self.end_termination(pid) {
+            return;
+        }
         self.unpark(pid);
         // The machine no longer knows the pid after the input, so the child is looked up first.
         let child = self

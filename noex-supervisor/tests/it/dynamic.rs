@@ -215,3 +215,57 @@ fn a_child_that_crashes_waits_for_its_restart_and_can_be_stopped_meanwhile() {
         assert_eq!(supervisor.count_children().await.unwrap().specs, 0);
     });
 }
+
+#[test]
+fn contract_c101_a_child_that_is_slow_to_terminate_holds_up_no_other_request() {
+    on_a_node(async |node: LocalNode| {
+        let ends = EndLog::default();
+        let supervisor = start(&node).await;
+        let slow = supervisor.start_child(ends.spec(3000)).await.unwrap();
+        let began = Instant::now();
+        let terminate = || async {
+            supervisor.terminate_child(slow).await.unwrap();
+            began.elapsed().as_secs()
+        };
+        let others = async {
+            let quick = supervisor.start_child(ends.spec(1)).await.unwrap();
+            supervisor.terminate_child(quick).await.unwrap();
+            assert_eq!(supervisor.count_children().await.unwrap().active, 1);
+            began.elapsed().as_secs()
+        };
+
+        assert_eq!(tokio::join!(terminate(), terminate(), others), (3, 3, 0));
+        assert_eq!(ends.taken(), [1, 3000]);
+        assert_eq!(supervisor.count_children().await.unwrap().specs, 0);
+    });
+}
+
+#[test]
+fn a_child_that_hangs_in_terminate_child_is_killed_and_not_restarted() {
+    on_a_node(async |node: LocalNode| {
+        let ends = EndLog::default();
+        let supervisor = start(&node).await;
+        let hung = supervisor.start_child(ends.spec(100_000)).await.unwrap();
+        let began = Instant::now();
+        supervisor.terminate_child(hung).await.unwrap();
+
+        assert_eq!(began.elapsed().as_secs(), 5);
+        assert_eq!(ends.taken(), [0; 0]);
+        assert_eq!(supervisor.count_children().await.unwrap().specs, 0);
+        assert_eq!(node.process_count(), 1);
+    });
+}
+
+#[test]
+fn a_supervisor_that_stops_waits_for_the_child_that_it_terminates() {
+    on_a_node(async |node: LocalNode| {
+        let ends = EndLog::default();
+        let supervisor = start(&node).await;
+        let slow = supervisor.start_child(ends.spec(3000)).await.unwrap();
+        let stop = async { supervisor.stop().await };
+
+        let (terminated, stopped) = tokio::join!(supervisor.terminate_child(slow), stop);
+        assert_eq!((terminated, stopped), (Ok(()), Ok(())));
+        assert_eq!(ends.taken(), [3000]);
+    });
+}
