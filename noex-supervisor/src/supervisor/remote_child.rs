@@ -36,6 +36,10 @@ const WARNING_DELAY: Duration = Duration::from_secs(10);
 /// How often a taken name is tried again while its holder runs, which may have unregistered it.
 const NAME_INTERVAL: Duration = Duration::from_mins(1);
 
+/// How long one attempt goes on to further nodes, unless the child avoids failed nodes. The
+/// supervisor waits for the attempt, and an outage makes `init` fail on all nodes.
+const ATTEMPT_TIME_MAX: Duration = Duration::from_secs(1);
+
 type Choose = dyn Fn(&[NodeId]) -> Option<NodeId> + Send + Sync;
 
 impl ChildSpec {
@@ -54,8 +58,8 @@ impl ChildSpec {
     /// - Where a restart limit applies, losing a node counts as one restart, regardless of how many
     ///   children ran on it. So does losing several nodes together, as in a network partition. A
     ///   graceful node shutdown does not count as a restart.
-    /// - A node on which `init` has failed is offered to `choose` again, unless you use
-    ///   [`avoid_failed_nodes`](Self::avoid_failed_nodes).
+    /// - If `init` fails within a second, `choose` is called again without that node. The next
+    ///   start is offered all nodes, unless you use [`avoid_failed_nodes`](Self::avoid_failed_nodes).
     /// - The child is stopped if its supervisor exits or becomes unreachable. During a network
     ///   partition, the replacement can start before the old child has stopped.
     /// - The child's mailbox is lost on restart.
@@ -114,11 +118,11 @@ impl ChildSpec {
         Self::of_remote::<S>(id.into(), Some(name), args, Box::new(choose))
     }
 
-    /// Excludes a node for `period` after a [remote](Self::remote) child fails to start on it. By
-    /// default, the node is passed to the `choose` closure again. If the closure keeps picking a
-    /// broken node, the supervisor eventually gives up.
+    /// Excludes a node for `period` after a [remote](Self::remote) child fails to start on it. Use it
+    /// if `init` can take more than a second to fail. By default, such a slow failure ends the
+    /// attempt, and the next attempt is offered the same node.
     ///
-    /// With this setting, the closure is called again immediately, with the failed node removed
+    /// With this setting, the closure is called again after any failure, with the failed node removed
     /// from the list. The start only counts as failed if the closure then picks no node, or if the
     /// child fails to start on every node that the closure picks.
     ///
@@ -229,6 +233,7 @@ impl RemoteChild {
         let mut excluded = SortedSet::new();
         let mut failures = Vec::new();
         let mut turn = Turn::First;
+        let began = Instant::now();
         while let Some(spawner) = self.choose_spawner(&node, &excluded, &mut turn)? {
             match Spawner::start_child(&node, spawner.creation(), &request).await {
                 Ok(ChildReply::Started(pid)) => {
@@ -248,7 +253,9 @@ impl RemoteChild {
                     }));
                 }
                 Ok(ChildReply::Failed(error)) => {
-                    if !self.avoid(&node, &request, spawner, &error) {
+                    let has_time =
+                        self.failed_nodes.is_some() || began.elapsed() < ATTEMPT_TIME_MAX;
+                    if !has_time || !self.avoid(&node, &request, spawner, &error) {
                         return Err(FailedStart::Other(error));
                     }
                     // The period can be shorter than this attempt.
@@ -284,7 +291,8 @@ impl RemoteChild {
                 }
                 error
             }
-            _ => StartError::Init(ExitReason::error(&cause)),
+            (Some((_, error)), None) => return Err(FailedStart::Other(error)),
+            (None, _) => StartError::Init(ExitReason::error(&cause)),
         };
         let chosen = self.wait_for_node(node.clone(), parent, request.id, excluded);
         Err(FailedStart::Blocked(Blocked {
@@ -295,7 +303,7 @@ impl RemoteChild {
     }
 
     /// Remembers that the child has failed to start on the node of `spawner`. Returns `false` if
-    /// the child doesn't avoid nodes, or if the error says nothing about that node.
+    /// the error says nothing about that node.
     fn avoid(
         &self,
         node: &LocalNode,
@@ -303,9 +311,6 @@ impl RemoteChild {
         spawner: Pid,
         error: &StartError,
     ) -> bool {
-        let Some(failed_nodes) = &self.failed_nodes else {
-            return false;
-        };
         if let StartError::Init(reason) = error
             && !node
                 .extension_or_default::<ExitCauses>()
@@ -321,9 +326,10 @@ impl RemoteChild {
             supervisor = %request.parent, child = %Escaped(&request.id), host,
             error = %Escaped(&error), "child failed to start on this host: trying the next one, if any"
         );
-        failed_nodes
-            .lock()
-            .add(spawner, error, Instant::now().into_std());
+        if let Some(failed_nodes) = &self.failed_nodes {
+            let now = Instant::now().into_std();
+            failed_nodes.lock().add(spawner, error, now);
+        }
         true
     }
 
@@ -335,17 +341,15 @@ impl RemoteChild {
         request: &ChildRequest,
         failures: &[(Pid, StartError)],
     ) {
-        let Some(failed_nodes) = &self.failed_nodes else {
-            return;
-        };
-        let period = failed_nodes.lock().period;
+        let failed_nodes = self.failed_nodes.as_ref();
+        let period = failed_nodes.map_or(Duration::ZERO, |nodes| nodes.lock().period);
         let supervisor = request.parent;
         let child = &request.id;
         for (spawner, error) in failures {
             let host = node.last_id_of(spawner.creation());
             report!(
                 warn, node, EventKind::ChildFailed, %supervisor, %child, host?, %error, ?period,
-                "child failed to start: it avoids that node for this period"
+                "child failed to start: it runs elsewhere, and avoids that node for this period"
             );
         }
     }

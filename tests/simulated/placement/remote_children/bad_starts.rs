@@ -49,12 +49,28 @@ async fn contract_c96_a_child_avoids_the_nodes_on_which_it_has_failed_to_start()
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_the_option_a_broken_node_is_chosen_until_the_supervisor_gives_up() {
+async fn contract_c101_a_remote_child_leaves_a_broken_node_and_returns_at_its_next_start() {
+    let net = cluster(3).await;
+    start(&net, Supervisor::builder().child(remote(script("x"), "bc"))).await;
+    set_defect("b", Defect::Fails);
+    crash(&net, "x").await;
+    assert_eq!(alive(), "x@c");
+
+    repair_nodes();
+    crash(&net, "x").await;
+    assert_eq!(alive(), "x@b");
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c101_a_remote_child_that_starts_nowhere_still_ends_its_supervisor() {
     let net = cluster(3).await;
     let builder = Supervisor::builder().child(remote(script("x"), "bc"));
     let supervisor = start(&net, builder).await;
-    set_defect("b", Defect::Fails);
+    for node in ["b", "c"] {
+        set_defect(node, Defect::Fails);
+    }
     crash(&net, "x").await;
+    sleep(secs(70)).await;
     assert!(!net.node("a").local().is_alive(supervisor.pid()));
 }
 
