@@ -167,6 +167,15 @@ impl<S: Eq + Clone, E: From<TimeoutKey>> Machine<S, E> {
         &self.state
     }
 
+    /// Returns the events that are postponed or queued.
+    pub(super) fn unhandled(&self) -> impl Iterator<Item = &E> {
+        let queued = self.queue.iter().filter_map(|queued| match queued {
+            Queued::Event(event) => Some(event),
+            Queued::Timeout(_) => None,
+        });
+        self.postponed.iter().chain(queued)
+    }
+
     fn handled(&mut self, step: Step<S, E>, now: Instant) {
         self.postponed.extend(step.postponed);
         match step.next {

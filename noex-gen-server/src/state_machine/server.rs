@@ -5,9 +5,9 @@ use std::fmt;
 use std::pin::pin;
 
 use noex_core::mailbox::Info;
-use noex_core::process::Contained;
+use noex_core::process::{Contained, current_server};
 use noex_core::trace::outside;
-use noex_core::{ExitReason, TimerRef, TraceContext};
+use noex_core::{ExitReason, TimerRef, TraceContext, current_pid, report};
 use tokio::task::coop::consume_budget;
 use tokio::time::Instant;
 
@@ -237,6 +237,28 @@ impl<M: GenStateMachine> StateMachine<M> {
             // The timer is shared by time-outs of different traces.
             (outside(|| cx.send_after(delay, TimeoutTick)), at)
         });
+    }
+}
+
+impl<M: GenStateMachine> Drop for StateMachine<M> {
+    fn drop(&mut self) {
+        let is_cast = |waiting: &&EventWithDeadline<M>| matches!(*waiting.event, Event::Cast(_));
+        report_dropped_casts(self.machine.unhandled().filter(is_cast).count());
+    }
+}
+
+/// Logs the casts that an ending machine has left, because their senders get no error.
+fn report_dropped_casts(dropped: usize) {
+    if dropped > 0 {
+        let (pid, server) = (current_pid(), current_server());
+        report!(
+            warn,
+            EventKind::CastsUnhandled,
+            pid?,
+            server?,
+            dropped,
+            "state machine ended with postponed casts: dropping them"
+        );
     }
 }
 

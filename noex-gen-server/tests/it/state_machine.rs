@@ -346,3 +346,42 @@ async fn events_from_init_are_handled_after_the_enter_event_and_before_messages(
     ];
     assert_eq!(*log.lock(), expected);
 }
+
+/// A state machine that postpones everything.
+struct Hoarder;
+
+impl GenStateMachine for Hoarder {
+    type Args = ();
+    type State = ();
+    type Call = ();
+    type Cast = ();
+
+    async fn init((): (), _cx: &mut StateContext<Self>) -> Result<(Self, ()), ExitReason> {
+        Ok((Self, ()))
+    }
+
+    async fn handle_event(
+        &mut self,
+        (): &(),
+        event: Event<Self>,
+        _cx: &mut StateContext<Self>,
+    ) -> Transition<Self> {
+        Transition::keep().postpone(event)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_postponed_casts_of_a_machine_that_ends_are_reported() {
+    let node = LocalNode::start(id(1));
+    node.keep_events();
+    let hoarder = Hoarder::start(()).on(&node).await.unwrap();
+    for _ in 0..3 {
+        hoarder.cast(()).unwrap();
+    }
+    hoarder.stop().await.unwrap();
+
+    let mut events = node.events();
+    events.retain(|event| event.kind == noex_core::EventKind::CastsUnhandled);
+    assert_eq!(events.len(), 1, "{events:?}");
+    assert!(events[0].text.contains("dropped=3"), "{events:?}");
+}
