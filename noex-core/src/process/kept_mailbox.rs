@@ -342,11 +342,11 @@ impl fmt::Debug for KeptMailbox {
 }
 
 impl<M: Send + 'static> Process<M> {
-    /// Returns `true` if a supervisor may keep the mailbox of this process.
+    /// Returns `true` if the process is supervised, and has not called [`hand_over`] yet.
     #[doc(hidden)]
     #[must_use]
-    pub fn is_supervised(&self) -> bool {
-        self.as_any().is_supervised()
+    pub fn has_mail_to_hand_over(&self) -> bool {
+        self.as_any().is_supervised() && !self.mailbox().is_sealed()
     }
 
     /// Returns the process that has taken over the mailbox of this one, if that was kept.

@@ -20,7 +20,7 @@ use pin_project_lite::pin_project;
 use tokio::task::coop::poll_proceed;
 
 use crate::calls::enveloped;
-use crate::context::move_wait::QueuedItem;
+use crate::context::mailbox_scan::QueuedItem;
 use crate::context::server_context::Deadline;
 use crate::durable::{is_durable, is_wake_up, serve_named};
 use crate::hosting::moving::State;
@@ -211,7 +211,7 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
     fn has_only_mail(&self) -> bool {
         (const { !O::HAS_OWNER && !is_durable::<S>() })
             && !self.cx.has_created_work()
-            && !self.cx.process().is_supervised()
+            && !self.cx.process().has_mail_to_hand_over()
     }
 
     fn end(&mut self, cause: Cause, reason: Option<&ExitReason>, state: Option<State>) {

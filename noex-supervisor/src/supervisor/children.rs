@@ -116,6 +116,7 @@ impl Child {
 pub(super) struct Children {
     next_index: u64,
     by_index: BTreeMap<u64, Child>,
+    /// Leaves out the numbered children, because their ids end in their index.
     by_id: BTreeMap<ChildId, u64>,
     /// The index of each child by its current pid, or by its last pid if the child is waiting for
     /// its next start.
@@ -129,12 +130,17 @@ pub(super) struct Children {
 impl Children {
     /// Appends a child. Returns `false` if a child with the same id already exists.
     pub(super) fn add(&mut self, spec: ChildSpec) -> bool {
-        if self.by_id.contains_key(&spec.id) {
+        if self.find(&spec.id).is_some() {
             return false;
         }
+        self.by_id.insert(Arc::clone(&spec.id), self.next_index);
+        self.push(spec);
+        true
+    }
+
+    fn push(&mut self, spec: ChildSpec) {
         let index = self.next_index;
         self.next_index += 1;
-        self.by_id.insert(Arc::clone(&spec.id), index);
         self.supervisors += usize::from(spec.kind == ChildKind::Supervisor);
         let child = Child {
             spec,
@@ -147,34 +153,39 @@ impl Children {
             predates_last_loss: false,
         };
         self.by_index.insert(index, child);
-        true
     }
 
     /// Appends a child, and makes its id unique by adding a number to it. Returns the new id.
     pub(super) fn add_numbered(&mut self, mut spec: ChildSpec) -> ChildId {
         spec.id = format!("{}.{}", spec.id, self.next_index).into();
         let id = Arc::clone(&spec.id);
-        let is_new = self.add(spec);
-        assert!(is_new, "indexes are never reused");
+        self.push(spec);
         id
     }
 
+    /// Returns the only index that the child `id` can have. Another child may have it instead.
+    fn index_of(&self, id: &str) -> Option<u64> {
+        let number = || id.rsplit_once('.')?.1.parse().ok();
+        self.by_id.get(id).copied().or_else(number)
+    }
+
     pub(super) fn remove(&mut self, id: &str) {
+        let Some(index) = self.find(id).and_then(|_| self.index_of(id)) else {
+            return;
+        };
         self.set_state(id, ChildState::Stopped);
-        let child = self
-            .by_id
-            .remove(id)
-            .and_then(|index| self.by_index.remove(&index));
-        if let Some(child) = child {
+        self.by_id.remove(id);
+        if let Some(child) = self.by_index.remove(&index) {
             self.supervisors -= usize::from(child.spec.kind == ChildKind::Supervisor);
         }
     }
 
     pub(super) fn set_state(&mut self, id: &str, state: ChildState) {
-        let Some(&index) = self.by_id.get(id) else {
+        let Some(index) = self.index_of(id) else {
             return;
         };
-        let Some(child) = self.by_index.get_mut(&index) else {
+        let child = self.by_index.get_mut(&index);
+        let Some(child) = child.filter(|child| *child.spec.id == *id) else {
             return;
         };
 
@@ -204,7 +215,8 @@ impl Children {
     }
 
     pub(super) fn find_mut(&mut self, id: &str) -> Option<&mut Child> {
-        self.by_index.get_mut(self.by_id.get(id)?)
+        let child = self.by_index.get_mut(&self.index_of(id)?);
+        child.filter(|child| *child.spec.id == *id)
     }
 
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Child> {
@@ -212,7 +224,8 @@ impl Children {
     }
 
     pub(super) fn find(&self, id: &str) -> Option<&Child> {
-        self.by_index.get(self.by_id.get(id)?)
+        let child = self.by_index.get(&self.index_of(id)?);
+        child.filter(|child| *child.spec.id == *id)
     }
 
     /// Returns the child that runs as `pid`.
@@ -232,10 +245,9 @@ impl Children {
 
     /// Returns `true` if both children exist, and `one` was added before `other`.
     pub(super) fn is_before(&self, one: &str, other: &str) -> bool {
-        match (self.by_id.get(one), self.by_id.get(other)) {
-            (Some(one), Some(other)) => one < other,
-            _ => false,
-        }
+        self.find(one).is_some()
+            && self.find(other).is_some()
+            && self.index_of(one) < self.index_of(other)
     }
 
     pub(super) fn len(&self) -> usize {
@@ -254,7 +266,7 @@ impl Children {
 
     /// Returns the child `id` and those that were added after it, in order.
     pub(super) fn iter_from(&self, id: &str) -> impl DoubleEndedIterator<Item = &Child> {
-        let index = self.by_id.get(id).copied().unwrap_or(u64::MAX);
+        let index = self.find(id).and(self.index_of(id)).unwrap_or(u64::MAX);
         self.by_index.range(index..).map(|(_, child)| child)
     }
 
