@@ -170,6 +170,8 @@ pub enum Data {
     /// The arguments of a job.
     Job,
     Step,
+    /// A finished step, which the reader may have under another name.
+    StepName,
 }
 
 /// What a handler does besides sending plain messages.

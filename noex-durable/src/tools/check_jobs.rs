@@ -56,7 +56,12 @@ impl JobFunction {
                     Err(_) => Vec::new(),
                 };
                 let check = || {
-                    (self.check)(&job?.data.stored)?;
+                    let data = job?.data;
+                    (self.check)(&data.stored)?;
+                    let lost = data.names.lost_step(&self.options, &steps);
+                    if let Some(cause) = lost.and_then(|lost| lost.first_refusal()) {
+                        return Err(cause);
+                    }
                     let mut steps = steps.iter();
                     steps.try_for_each(|(name, value)| report.check_step(&types, name, value))
                 };

@@ -58,6 +58,13 @@ pub struct JobOptions {
     pub keep: Option<Duration>,
     /// Whether a job that has begun can be cancelled.
     pub is_abortable: bool,
+    /// The name of each step, or the text from which `format!` makes it. Empty unless the macro has
+    /// seen all names.
+    pub step_names: &'static [&'static str],
+    /// The steps that the function declares as removed.
+    pub removed_steps: &'static [&'static str],
+    /// The name that a step has in another release, and its name in this one.
+    pub renamed_steps: &'static [(&'static str, &'static str)],
 }
 
 /// What `per(…)` says about each key.

@@ -5,14 +5,15 @@ use quote::{ToTokens, quote, quote_spanned};
 use syn::meta::ParseNestedMeta;
 use syn::parse::ParseStream;
 use syn::spanned::Spanned;
-use syn::{Attribute, Error, Expr, Lit, Meta, Token, parenthesized, token};
+use syn::{Attribute, Error, Expr, ExprArray, Lit, LitStr, Meta, Token, parenthesized, token};
 
 use super::handler::Input;
 
 pub(super) const OPTIONS: &str = "unknown option; write `timeout = Duration::from_secs(30)`, \
     `then = finished`, `give_up_after = Duration::from_hours(6)`, `attempts = 3`, `limit = 5`, \
     `rate = \"10/s\"`, `per(tenant, limit = 3)`, `limit_per_node = 4`, \
-    `keep = Duration::from_hours(72)` or `abortable`";
+    `keep = Duration::from_hours(72)`, `abortable`, `removed_steps = [\"name\"]` or \
+    `renamed_steps = [(\"old\", \"new\")]`";
 
 pub(super) const NO_TIMEOUT: &str = "a job needs a time limit for an attempt that stores no step: \
     write `#[job(timeout = Duration::from_secs(30))]`";
@@ -35,6 +36,8 @@ pub(super) struct Options {
     give_up_after: Option<Expr>,
     keep: Option<Expr>,
     is_abortable: bool,
+    removed_steps: Option<ExprArray>,
+    renamed_steps: Option<ExprArray>,
 }
 
 pub(super) struct Per {
@@ -64,6 +67,8 @@ impl Options {
                     Some("give_up_after") => options.give_up_after = Some(option.value()?.parse()?),
                     Some("keep") => options.keep = Some(option.value()?.parse()?),
                     Some("abortable") => options.is_abortable = true,
+                    Some("removed_steps") => options.removed_steps = Some(option.value()?.parse()?),
+                    Some("renamed_steps") => options.renamed_steps = Some(option.value()?.parse()?),
                     _ => return Err(option.error(OPTIONS)),
                 }
                 Ok(())
@@ -75,7 +80,7 @@ impl Options {
         Ok(options)
     }
 
-    pub(super) fn expand(&self, name: &str) -> TokenStream {
+    pub(super) fn expand(&self, name: &str, step_names: &[LitStr]) -> TokenStream {
         let Self {
             timeout,
             is_abortable,
@@ -92,6 +97,8 @@ impl Options {
             values.map(|value| optional(value.as_ref()));
         let rate = optional(self.rate.as_ref());
         let per = optional(self.per.as_ref().map(Per::expand));
+        let removed_steps = self.removed_steps.iter().map(|list| &list.elems);
+        let renamed_steps = self.renamed_steps.iter().map(|list| &list.elems);
         quote! {
             __noex::__private::JobOptions {
                 name: #name,
@@ -105,6 +112,9 @@ impl Options {
                 attempts: #attempts,
                 keep: #keep,
                 is_abortable: #is_abortable,
+                step_names: &[#(#step_names),*],
+                removed_steps: &[#(#removed_steps)*],
+                renamed_steps: &[#(#renamed_steps)*],
             }
         }
     }

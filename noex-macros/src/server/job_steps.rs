@@ -1,8 +1,8 @@
-//! Finds the types of the steps of a job, for `NOEX_CHECK_STORE`.
+//! Finds the names of the steps of a job, and their types for `NOEX_CHECK_STORE`.
 //!
-//! Only the compiler knows them. So the macro copies the body into a closure that is never called,
-//! and passes each `job.step("name", …)` of the copy through a witness, whose type the compiler
-//! infers.
+//! Only the compiler knows the types. So the macro copies the body into a closure that is never
+//! called, and passes each `job.step("name", …)` of the copy through a witness, whose type the
+//! compiler infers.
 
 use proc_macro2::{Delimiter, Group, Ident, Span, TokenStream, TokenTree};
 use quote::{ToTokens, format_ident, quote, quote_spanned};
@@ -14,6 +14,9 @@ const OBSTACLES: [&str; 5] = ["fn", "impl", "macro_rules", "cfg", "cfg_attr"];
 
 /// The macros that are known to evaluate their arguments. The steps within others are left alone.
 const MACROS: [&str; 4] = ["join", "try_join", "select", "vec"];
+
+/// The methods of `Job` that can't begin a step.
+const OTHER_METHODS: [&str; 6] = ["id", "attempt", "key", "owner", "shared", "draft"];
 
 struct Finder<'a> {
     job: &'a Ident,
@@ -78,7 +81,63 @@ pub(super) fn method(
     })
 }
 
+/// Returns the names of the steps of `function`, unless it may have others.
+pub(super) fn all_names(function: &ImplItemFn) -> Option<Vec<LitStr>> {
+    let FnArg::Typed(input) = function.sig.inputs.last()? else {
+        return None;
+    };
+    let Pat::Ident(job) = &*input.pat else {
+        return None;
+    };
+    let mut finder = Finder {
+        job: &job.ident,
+        names: Vec::new(),
+    };
+    let is_complete =
+        function.attrs.iter().all(is_inert) && finder.find_all(function.block.to_token_stream());
+    is_complete.then_some(finder.names)
+}
+
 impl Finder<'_> {
+    /// Collects the names in `tokens`. Returns `false` if they use the job in any other way that
+    /// could begin a step, for example by passing it to a function.
+    fn find_all(&mut self, tokens: TokenStream) -> bool {
+        let tokens = Vec::from_iter(tokens);
+        let mut index = 0;
+        while let Some(token) = tokens.get(index) {
+            let (before, rest) = tokens.split_at(index);
+            index += 1;
+            if let TokenTree::Group(group) = token
+                && !self.find_all(group.stream())
+            {
+                return false;
+            }
+            if !is_word(token, self.job) {
+                continue;
+            }
+            if let Some(name) = self.name_of_step(before, rest) {
+                self.names.push(name);
+                continue;
+            }
+            match rest {
+                [_, dot, method, ..]
+                    if is_punct(dot, '.')
+                        && OTHER_METHODS.iter().any(|name| is_word(method, name)) => {}
+                // `let job = &job;`
+                [_, equals, and, same, end, ..]
+                    if is_punct(equals, '=')
+                        && is_punct(and, '&')
+                        && is_word(same, self.job)
+                        && is_punct(end, ';') =>
+                {
+                    index += 3;
+                }
+                _ => return false,
+            }
+        }
+        true
+    }
+
     fn rewrite(&mut self, tokens: TokenStream) -> TokenStream {
         let tokens = Vec::from_iter(tokens);
         let mut rewritten = TokenStream::new();
@@ -204,6 +263,13 @@ fn is_unknown_macro(before: &[TokenTree]) -> bool {
     is_punct(mark, '!') && name != "if" && !MACROS.iter().any(|known| name == known)
 }
 
+fn is_word<T: ?Sized>(token: &TokenTree, word: &T) -> bool
+where
+    Ident: PartialEq<T>,
+{
+    matches!(token, TokenTree::Ident(found) if found == word)
+}
+
 fn is_punct(token: &TokenTree, character: char) -> bool {
     matches!(token, TokenTree::Punct(punct) if punct.as_char() == character)
 }
@@ -242,6 +308,27 @@ mod tests {
             try_join!(job.step("a", |_| job.step("b", work)), job.step(&format!("c {n}"), work))?;
             job.step(name, work); log!(job.step("d", work)); other.job.step("e", work); f(&job)"#;
         assert_eq!(found(body), ["a", "b", "c {n}"]);
+    }
+
+    #[test]
+    fn the_names_are_only_complete_if_the_job_is_used_in_no_other_way() {
+        let count = |rest: &str| {
+            let function = format!(
+                r#"async fn pay(job: Job<Self>) {{ job.step("a", |_| f(job.key())); {rest} }}"#
+            );
+            all_names(&syn::parse_str(&function).unwrap()).map(|names| names.len())
+        };
+        let known = r#"let job = &job; any!(job.step(format!("b {n}"), work));"#;
+        assert_eq!(count(known), Some(2));
+        for unknown in [
+            "job.step(NAME, work)",
+            r#"job.step(format!("{n}"), work)"#,
+            "pay(&job)",
+            "job.pay()",
+            "let other = &job;",
+        ] {
+            assert_eq!(count(unknown), None, "{unknown}");
+        }
     }
 
     #[test]

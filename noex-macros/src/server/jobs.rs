@@ -6,7 +6,7 @@ use quote::{ToTokens, format_ident, quote, quote_spanned};
 use syn::ext::IdentExt;
 use syn::spanned::Spanned;
 use syn::{
-    Attribute, Error, FnArg, Generics, ImplItemFn, ItemImpl, ReturnType, Signature, Type,
+    Attribute, Error, FnArg, Generics, ImplItemFn, ItemImpl, LitStr, ReturnType, Signature, Type,
     parse_quote,
 };
 
@@ -31,11 +31,13 @@ const THEN: &str = "`then` must name a cast of this block: write \
 /// A function with `#[job]`.
 pub(crate) struct JobFunction {
     /// The arguments, as if they were those of a cast.
-    call: Handler,
+    pub(super) call: Handler,
     result: Type,
     options: Options,
     /// The method that returns the types of its steps, if any is known.
     step_types: Option<TokenStream>,
+    /// Empty unless all names are known.
+    step_names: Vec<LitStr>,
 }
 
 /// Returns `true` for `#[job]` on a function with a parameter `Job<Self>`, or on one that the
@@ -148,6 +150,7 @@ impl JobFunction {
         let method = step_types_method(&call.name);
         Ok(Self {
             step_types: job_steps::method(&method, function, block, result),
+            step_names: job_steps::all_names(function).unwrap_or_default(),
             call,
             result: replace_self_type(result, server)?,
             options,
@@ -205,7 +208,7 @@ impl JobFunction {
         let value = |index| format_ident!("value_{index}", span = Span::mixed_site());
         let values = Vec::from_iter((0..call.inputs.len()).map(value));
         let pattern = call.message(&arguments, &values, &TokenStream::new());
-        let options = self.options.expand(stored_name);
+        let options = self.options.expand(stored_name, &self.step_names);
         let key = self.key(ty, &pattern, &values);
         let (step_types_impl, step_types) = match &self.step_types {
             Some(method) => {

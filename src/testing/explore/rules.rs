@@ -49,8 +49,8 @@ const JOB_PARAMETERS: &str = "deploying-jobs.md: A job's parameters can change l
     cast.";
 const STEP_VALUE: &str = "deploying-jobs.md: A step's value must decode as its new type. Give \
     a new field `#[serde(default)]`.";
-pub(super) const RENAME_STEP: &str = "deploying-jobs.md: A step is stored under its name. If \
-    you rename it, unfinished jobs run it again.";
+pub(super) const RENAME_STEP: &str = "deploying-jobs.md: A step is stored under its name. \
+    Keep that name while jobs are unfinished.";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Version {
@@ -122,6 +122,7 @@ pub(super) fn broken_by(data: Data, reader: Version, error: &str) -> Vec<&'stati
         Data::StoredCast => of_message(reader, error),
         Data::Job => [vec![JOB_PARAMETERS], of_message(reader, error)].concat(),
         Data::Step => vec![STEP_VALUE, RENAME_INNER_FIELD],
+        Data::StepName => vec![RENAME_STEP],
     }
 }
 
@@ -138,6 +139,8 @@ pub(super) fn of_value(error: &str) -> Vec<&'static str> {
 
 fn of_state(reader: Version, error: &str) -> Vec<&'static str> {
     match reader {
+        _ if error.contains("its key has changed") => Vec::new(),
+        _ if error.contains("would misread") => vec![RENAME_FIELD, CHANGE_FIELD],
         _ if error.contains("but this program has format") => vec![DOWNGRADE],
         _ if error.contains("#[migrate(") => vec![CHANGE_FIELD],
         Version::Old if error.contains("missing field") => {

@@ -143,6 +143,7 @@ fn see_undecodable(director: &Director, data: Data, error: &str) {
         Data::StoredCast => "a durable message or timer",
         Data::Job => "the arguments of a job",
         Data::Step => "the value of a step",
+        Data::StepName => "the steps of a job",
     };
     state.versions.handle_undecodable(data, version, error);
     add_line(state, "its decoder fails", format!("can't decode {what}"));

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use noex_core::sorted::{SortedMap, SortedSet};
+use noex_gen_server::durable::JobOptions;
 
 use crate::backend::auxiliary::VALUE_BYTES_MAX;
 use crate::jobs::Failure;
-use crate::jobs::rows::{Step, size_of_steps};
+use crate::jobs::rows::{LostStep, Step, StepNames, other_names, size_of_steps};
 
 /// The limits for all steps of a job.
 const COUNT_MAX: usize = 100_000;
@@ -20,6 +21,9 @@ pub(super) type Number = usize;
 pub(super) struct Steps {
     /// The values from earlier attempts.
     stored: SortedMap<String, Bytes>,
+    /// See [`JobOptions::renamed_steps`].
+    renamed: &'static [(&'static str, &'static str)],
+    lost: Option<LostStep>,
     /// The names that this attempt has used.
     used: SortedSet<String>,
     /// The steps that have begun, and are neither stored nor dropped, and have not failed.
@@ -48,11 +52,15 @@ pub(super) enum Start {
     Open(Number),
     /// The attempt ends before it.
     Leave,
+    /// It may be a finished step under another name. The job waits with this cause.
+    Refused(String),
 }
 
 impl Steps {
-    /// Takes the steps of earlier attempts.
-    pub(super) fn load(&mut self, steps: &[Step]) {
+    /// Takes the steps of earlier attempts, and the `names` in the row of the job.
+    pub(super) fn load(&mut self, steps: &[Step], names: &StepNames, options: &JobOptions) {
+        self.renamed = options.renamed_steps;
+        self.lost = names.lost_step(options, steps);
         self.count += steps.len();
         self.size += size_of_steps(steps);
         self.stored.extend(steps.iter().cloned());
@@ -68,12 +76,15 @@ impl Steps {
             return Err(self.fail(Failure::from(cause).in_step(name)));
         }
 
-        if let Some(value) = self.stored.remove(name) {
+        if let Some(value) = self.take_stored(name) {
             return Ok(Start::Stored(value));
         }
         if self.is_leaving && !is_enclosed {
             self.has_left = true;
             return Ok(Start::Leave);
+        }
+        if let Some(cause) = self.lost.as_ref().and_then(|lost| lost.refusal(name)) {
+            return Ok(Start::Refused(cause));
         }
         let number = self.used.len();
         self.open.insert(number, name.into());
@@ -172,18 +183,27 @@ impl Steps {
     pub(super) fn first_open(&self) -> Option<&str> {
         self.open.values().next().map(String::as_str)
     }
+
+    fn take_stored(&mut self, name: &str) -> Option<Bytes> {
+        if let Some(value) = self.stored.remove(name) {
+            return Some(value);
+        }
+        other_names(self.renamed, name).find_map(|other| self.stored.get(&other).cloned())
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::jobs::rows::tests::OPTIONS;
 
     #[test]
     fn the_limits_count_the_steps_of_earlier_attempts() {
         for (count, size, limit) in [(100_000, 0, "100000 steps"), (256, 256 << 10, "67108864")] {
             let value = Bytes::from(vec![0; size]);
             let mut steps = Steps::default();
-            steps.load(&vec![(String::new(), value.clone()); count - 1]);
+            let earlier = vec![(String::new(), value.clone()); count - 1];
+            steps.load(&earlier, &StepNames::default(), &OPTIONS);
             assert_eq!(steps.count("", &value), Ok(()));
             assert!(steps.count("", &value).unwrap_err().contains(limit));
         }

@@ -17,7 +17,7 @@ use super::residents::Residents;
 use super::running::Running;
 use crate::backend::auxiliary::{MessageId, NextAttempt};
 use crate::backend::auxiliary_tables::{PAGE_BYTES, PAGE_ROWS};
-use crate::backend::{JobState, RowKind, RowLane, Stage, StoredTime};
+use crate::backend::{JobState, KeyHash, RowKind, RowLane, Stage, StoredTime};
 use crate::jobs::orders::{Order, OrderNotice, Read};
 use crate::jobs::rows::{
     Cancellation, Change, Effect, End, JobRow, LineKind, News, NextCommit, Page, PagePart,
@@ -141,7 +141,7 @@ impl Queue {
             }
             Input::Series(id, read) => {
                 if let Some(running) = self.running.get_mut(&id) {
-                    running.handle_read(read);
+                    running.handle_read(read, &self.setup.options);
                 }
             }
             Input::Step(new, began) => self.handle_step(new, began, now),
@@ -780,7 +780,8 @@ impl Queue {
         self.limits.handle_begun(kind, &job);
         self.order.handle_notice(OrderNotice::Begun(job.id, kind));
 
-        let job = job.begun(&self.setup.options, self.setup.node, now);
+        let mut job = job.begun(&self.setup.options, self.setup.node, now);
+        job.data.key = self.order.popped_key().map(KeyHash::to_stored);
         self.running.insert(job.id, Running::new(job.clone(), kind));
         self.commit.change(old, Effect::Begin(job));
     }

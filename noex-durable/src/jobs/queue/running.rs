@@ -6,6 +6,8 @@
 use std::mem;
 use std::time::Duration;
 
+use noex_gen_server::durable::JobOptions;
+
 use crate::backend::StoredTime;
 use crate::backend::auxiliary::NextAttempt;
 use crate::jobs::rows::{
@@ -60,7 +62,8 @@ impl Running {
     }
 
     /// Takes the series from an earlier attempt.
-    pub(super) fn handle_read(&mut self, read: ReadSteps) {
+    pub(super) fn handle_read(&mut self, read: ReadSteps, options: &JobOptions) {
+        self.job.data.names.update(options, &read.steps);
         self.rows = read.rows;
         self.fitting = Some(Vec::new());
         self.remember(read.steps);

@@ -9,11 +9,13 @@ use noex_core::codec::encode_value;
 use noex_gen_server::durable::{JobId, JobOptions};
 use serde::{Deserialize, Serialize};
 
+use super::step_names::StepNames;
 use super::stored_job::StoredJob;
 use super::trail::{End, Trail};
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
 use crate::backend::auxiliary_tables::RowVerdict;
 use crate::backend::{Key, RowKind, RowLane, Stage, StoredTime};
+use crate::messages::Stamp;
 
 /// Steps are only in the row of their job while they have this size together with the arguments.
 pub(crate) const BYTES_MAX: usize = 256 << 10;
@@ -44,6 +46,8 @@ pub(crate) struct JobData {
     pub(crate) attempt: u32,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) steps: StoredSteps,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) names: StepNames,
     /// The attempts since the last new step that have never ended.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) crashes: u32,
@@ -65,6 +69,12 @@ pub(crate) struct JobData {
     /// The creation of the node that runs the attempt.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) node: Option<u64>,
+    /// When its owner has enqueued it. Release 0.1.9 does not store or keep this.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) stamp: Option<Stamp>,
+    /// The hash of the key of `per` under which the last attempt has begun.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) key: Option<Bytes>,
     /// Whether its function has `give_up_after`. The tools have no other way to know that.
     #[serde(default, skip_serializing_if = "is_default")]
     gives_up: bool,
@@ -152,6 +162,10 @@ impl JobRow {
         self.data.gives_up = options.give_up_after.is_some();
         self.data.trail.is_kept = options.keep.is_some();
         self.data.trail.began = Some(now);
+        // A series is only read by the attempt.
+        if let StoredSteps::InRow(steps) = &self.data.steps {
+            self.data.names.update(options, steps);
+        }
         self
     }
 

@@ -20,6 +20,9 @@ pub(crate) const OPTIONS: JobOptions = JobOptions {
     attempts: None,
     keep: None,
     is_abortable: false,
+    step_names: &[],
+    removed_steps: &[],
+    renamed_steps: &[],
 };
 
 /// The arguments of a job are its key.

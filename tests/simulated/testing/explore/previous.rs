@@ -238,6 +238,7 @@ fn a_renamed_step_is_named_as_the_cause() {
         &[
             "step \"pay\"",
             "step \"charge\"",
+            "could repeat its effect",
             "A step is stored under its name",
         ],
     );
