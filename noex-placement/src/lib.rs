@@ -39,7 +39,7 @@ pub use dynamic::{
 };
 pub use exit_causes::EXIT_CAUSES;
 pub use host::{
-    DistributedChildInfo, DistributedSupervisor, DistributedSupervisorArgs,
+    ArgumentQuestion, DistributedChildInfo, DistributedSupervisor, DistributedSupervisorArgs,
     DistributedSupervisorCall, DistributedSupervisorClient, HostMessage, StateChunk, finish_steps,
     hand_over_by, hand_over_children, holdings, interrupt_starts, lacks_ordinary_nodes,
     last_share_of, set_share, share_of, wait_for_steps,

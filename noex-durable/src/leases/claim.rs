@@ -123,7 +123,7 @@ pub struct Claim {
     pub(crate) lease: Arc<Lease>,
     pub(crate) epoch: Version,
     /// `None` in a store that is not shared.
-    item: Option<Arc<str>>,
+    pub(crate) item: Option<Arc<str>>,
     wanted: Option<Wanted>,
     /// See [`Until::Writing`].
     is_stored: bool,

@@ -29,6 +29,12 @@ const CRASHED: &str = "the program has crashed each time that it handled this me
 /// The number of failures that an attempt without an end counts as.
 const CRASH_FAILURES: u32 = 5;
 
+/// Begins the stored cause of a row that has an argument of a later release.
+const AWAITS_RELEASE: &str = "it waits for a later release";
+
+/// The longest time between two checks of such a row.
+const RELEASE_CHECK_INTERVAL_MAX: Duration = Duration::from_secs(30);
+
 /// What must happen before the handler of a row runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Precaution {
@@ -99,8 +105,10 @@ pub(crate) fn after_crashes(message: Message) -> Message {
 /// Returns the row of a message after it has failed at the time `now`. A recurring timer is not
 /// parked, and is tried again no later than at its next run.
 pub(crate) fn after_failure(message: Message, cause: &str, now: StoredTime) -> Message {
-    let failures = message.failures.saturating_add(1);
-    let retry = NextAttempt::at(now + backoff(message.failures));
+    let earlier = message.failures;
+    let earlier = earlier.saturating_sub(awaits_release(message.error.as_deref()).into());
+    let failures = earlier.saturating_add(1);
+    let retry = NextAttempt::at(now + backoff(earlier));
     let due = if let Ok(Some(next)) = next_run(&message, now) {
         retry.min(next.due)
     } else if failures >= FAILURES_MAX {
@@ -114,6 +122,36 @@ pub(crate) fn after_failure(message: Message, cause: &str, now: StoredTime) -> M
         error: Some(stored_cause(cause)),
         ..message
     }
+}
+
+/// Returns the row of a message with an `argument` of a later release. The store only holds back
+/// its lane if it has a failure, but that one does not count.
+pub(crate) fn awaiting_release(message: Message, argument: &str, now: StoredTime) -> Message {
+    let is_first = !awaits_release(message.error.as_deref());
+    let delay = if is_first {
+        BACKOFF_MIN
+    } else {
+        (now.duration_since(message.since) / 4).clamp(BACKOFF_MIN, RELEASE_CHECK_INTERVAL_MAX)
+    };
+    Message {
+        due: NextAttempt::at(now + delay),
+        failures: message.failures.saturating_add(is_first.into()),
+        error: Some(stored_cause(&cause_of_wait(argument))),
+        ..message
+    }
+}
+
+/// Returns the cause for a message or a job with an `argument` of a later release.
+pub(crate) fn cause_of_wait(argument: &str) -> String {
+    format!(
+        "{AWAITS_RELEASE}, which has the parameter `{argument}`; deploy that release, or ignore the \
+         value with an optional parameter `_{argument}`"
+    )
+}
+
+/// Returns `true` if the stored `error` of a row is a [`cause_of_wait`].
+pub(crate) fn awaits_release(error: Option<&str>) -> bool {
+    error.is_some_and(|error| error.starts_with(AWAITS_RELEASE))
 }
 
 /// Returns the delay in milliseconds after a failure that follows this many `earlier` ones.
@@ -203,6 +241,15 @@ mod tests {
             [Precaution::Count, last, Precaution::Park]
         );
         assert_eq!(Precaution::for_row(&row(1, 1, 0), false), Precaution::None);
+    }
+
+    #[test]
+    fn waiting_for_a_release_uses_up_no_attempt() {
+        let wait = |message| awaiting_release(message, "bonus", StoredTime::from_millis(900_000));
+        let waiting = wait(wait(wait(row(1, 1, 0))));
+        assert_eq!(waiting.failures, 1);
+        assert_eq!(waiting.due, NextAttempt::from_stored(930_000));
+        assert_eq!(after_failure(waiting, "", StoredTime::ZERO).failures, 1);
     }
 
     #[test]

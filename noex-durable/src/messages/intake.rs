@@ -190,7 +190,8 @@ impl Intake {
 
     /// Gives up the row from [`take`](Self::take), and skips the rest of its lane.
     pub(crate) fn reject(&mut self) {
-        if let Some(row) = self.running().cloned() {
+        if let Attempt::Running(row) | Attempt::Counting(row) = &self.attempt {
+            let row = row.clone();
             self.attempt = Attempt::None;
             self.skip_lane(&row);
         }

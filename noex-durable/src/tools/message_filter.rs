@@ -13,7 +13,7 @@ use super::waiting::{MessageStatus, WaitingMessage};
 use crate::backend::auxiliary::Message;
 use crate::backend::{Key, MessageRef, RowLane, Source, Stage, StoreError};
 use crate::jobs::{error_group, job_kind};
-use crate::messages::has_cast;
+use crate::messages::{awaits_release, has_cast};
 use crate::store::StateKey;
 
 /// Selects durable messages, timers and jobs that are waiting in the store. Pass a filter to
@@ -218,7 +218,7 @@ impl MessageFilter {
         let error = message
             .error
             .as_deref()
-            .filter(|_| failures_of(message) > 0);
+            .filter(|error| failures_of(message) > 0 || awaits_release(Some(error)));
         if self.is_failed_only && error.is_none() {
             return false;
         }

@@ -12,7 +12,7 @@ use crate::backend::auxiliary::{Message, MessageId};
 use crate::backend::auxiliary_tables::{MessageList, RowVerdict};
 use crate::backend::{Key, StoreError};
 use crate::jobs::verdict_to_discard;
-use crate::messages::{MessageSource, ServerId};
+use crate::messages::{MessageSource, ServerId, awaits_release};
 use crate::store::Store;
 
 /// The size in bytes after which the text of a cast is cut.
@@ -152,6 +152,10 @@ impl ParkedMessage {
 pub(super) fn failures_of(row: &Message) -> u32 {
     // The attempt of a job is stored as a failure when it begins. An operator may have parked it since.
     if row.has_open_attempt() {
+        return row.failures.saturating_sub(1);
+    }
+    // So is the wait for a later release.
+    if awaits_release(row.error.as_deref()) {
         return row.failures.saturating_sub(1);
     }
     // A parked row is stored with at least one failure, but only a real one has an error.

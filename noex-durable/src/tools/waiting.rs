@@ -11,7 +11,7 @@ use super::parked::{ParkedMessage, failures_of};
 use super::selection::Selection;
 use crate::backend::auxiliary::{Message, MessageId};
 use crate::backend::{JobState, Key, MessageRef, StoreError, StoredTime, last_run_in};
-use crate::messages::{MessageSource, ServerId, cast_name};
+use crate::messages::{MessageSource, ServerId, awaits_release, cast_name};
 use crate::store::Store;
 
 /// A durable message, a timer or a job that has not been handled yet. Returned by
@@ -72,7 +72,7 @@ impl MessageStatus {
             Self::Parked
         } else if row.id.job_state(row.due) == Some(JobState::Running) {
             Self::Running
-        } else if failures_of(row) > 0
+        } else if (failures_of(row) > 0 || awaits_release(row.error.as_deref()))
             && let Some(time) = retry_time(row).to_system_time()
         {
             Self::RetryAt(time)

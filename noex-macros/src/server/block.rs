@@ -15,7 +15,7 @@ use super::init::Init;
 use super::jobs::{self, JobFunction};
 use super::migration::{self, Migration};
 use super::owned_type::{lifetimes_of, replace_self};
-use super::{blocking, connections};
+use super::{blocking, connections, parameters};
 use crate::conditions::is_removed;
 
 const NO_INIT: &str = "a server needs an `init` function that creates its state: write \
@@ -40,6 +40,8 @@ pub(crate) struct Server {
     pub(crate) events: Option<Events>,
     /// Whether the enum of continuations is generated.
     pub(crate) has_continues: bool,
+    /// Identifies this release of a durable server.
+    pub(crate) source_hash: u64,
 }
 
 impl Server {
@@ -89,7 +91,12 @@ impl Server {
         if let Some(errors) = combine(errors) {
             return Err(errors);
         }
+        let source_hash = match arguments.durable {
+            Some(_) => parameters::source_hash(block),
+            None => 0,
+        };
         Ok(Self {
+            source_hash,
             generics: own_generics(block, &ty)?,
             ty,
             name,

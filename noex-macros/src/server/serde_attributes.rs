@@ -71,6 +71,12 @@ impl SerdeAttributes {
         !self.options.is_empty()
     }
 
+    /// Returns `true` if there is a `default` without a function.
+    pub(crate) fn has_plain_default(&self) -> bool {
+        let mut options = self.options.iter();
+        options.any(|option| option.to_string() == "default")
+    }
+
     /// Returns `false` if `meta` is neither a `rename` nor an `alias`.
     fn add_name(&mut self, meta: &Meta, convert: fn(&str) -> String) -> syn::Result<bool> {
         let is_alias = meta.path().is_ident("alias");

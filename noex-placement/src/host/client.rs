@@ -8,6 +8,7 @@ use noex_core::{CallError, NodeId, Pid, ReplyTo};
 use noex_gen_server::{At, Dest, GenServer, ServerRef};
 use serde::{Deserialize, Serialize};
 
+use super::later_arguments::ArgumentQuestion;
 use super::server::DistributedSupervisor;
 use super::transfers::StateChunk;
 
@@ -37,6 +38,8 @@ pub enum DistributedSupervisorCall {
     State(StateChunk, ReplyTo<bool>),
     /// Asks whether this node can load a stored state, which has this format number and this data.
     CanLoad(u32, Bytes, ReplyTo<bool>),
+    /// Asks whether this node takes a child that has a stored message for a later release.
+    TakesArgument(ArgumentQuestion, ReplyTo<bool>),
 }
 
 /// Client methods for calling a distributed supervisor.

@@ -30,10 +30,12 @@ mod shares;
 mod store_checks;
 mod admission;
 mod unloadable;
+mod later_arguments;
 mod host_store;
 
 pub use client::{DistributedChildInfo, DistributedSupervisorCall, DistributedSupervisorClient};
 pub use late_starts::interrupt_starts;
+pub use later_arguments::ArgumentQuestion;
 pub use message::HostMessage;
 pub use server::{DistributedSupervisor, DistributedSupervisorArgs};
 pub use shares::{holdings, lacks_ordinary_nodes, last_share_of, set_share, share_of};

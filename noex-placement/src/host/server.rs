@@ -10,7 +10,8 @@ use std::time::Duration;
 use noex_core::mailbox::Info;
 use noex_core::sorted::SortedMap;
 use noex_core::{Creation, ExitReason, LocalNode, Pid, ReplyTo};
-use noex_durable::{NewerFormat, UndecodedState, Urgency};
+use noex_durable::{AwaitedArgument, LaterArguments, NewerFormat, Store, UndecodedState, Urgency};
+use noex_gen_server::durable::ServerType;
 use noex_gen_server::versions::EncodedState;
 use noex_gen_server::{Context, Flow, GenServer, ServerRef, Start};
 use noex_registry::{GroupEvent, ItemEvent, Registry};
@@ -118,6 +119,8 @@ pub struct DistributedSupervisor {
     handed_over: Vec<ReplyTo<()>>,
     /// The items that were taken over from other nodes, and are not logged yet.
     pub(super) taken_over: Vec<ItemId>,
+    /// The items that this host has agreed to take for an argument, and until when it expects them.
+    pub(super) promised: SortedMap<ItemId, tokio::time::Instant>,
     pub(super) role: Role,
     pub(super) watches_shares: bool,
 }
@@ -139,6 +142,7 @@ pub(super) enum Role {
 pub struct DistributedSupervisorArgs {
     name: Arc<str>,
     settings: Settings,
+    durable_types: Vec<fn() -> ServerType>,
     servers: Box<MakeServers>,
 }
 
@@ -187,10 +191,11 @@ impl Posted {
 }
 
 /// Starts a host on the current node. `servers` creates the host's `Servers`, given its node and
-/// pid.
+/// pid. The start fails before that if one of the `durable_types` would misread its stored states.
 pub(crate) fn start_host(
     name: Arc<str>,
     settings: Settings,
+    durable_types: Vec<fn() -> ServerType>,
     servers: impl FnOnce(&LocalNode, Pid) -> Result<Box<dyn Servers>, ExitReason> + Send + 'static,
 ) -> Start<DistributedSupervisor> {
     let local_name = local_name(&name);
@@ -198,6 +203,7 @@ pub(crate) fn start_host(
     let args = DistributedSupervisorArgs {
         name,
         settings,
+        durable_types,
         servers,
     };
     DistributedSupervisor::start(args).name(local_name)
@@ -319,6 +325,8 @@ impl DistributedSupervisor {
             self.give_to_newer_host(*posted.downcast()?, cx);
         } else if posted.is::<UndecodedState>() {
             self.give_to_canary(*posted.downcast()?, cx);
+        } else if posted.is::<AwaitedArgument>() {
+            self.give_to_later_release(*posted.downcast()?, cx);
         } else if posted.is::<Tick>() {
             self.timer.fired();
             self.placement.handle_timeout(now());
@@ -377,6 +385,7 @@ impl GenServer for DistributedSupervisor {
         let DistributedSupervisorArgs {
             name,
             settings,
+            durable_types,
             servers,
         } = args;
         let registry =
@@ -384,6 +393,11 @@ impl GenServer for DistributedSupervisor {
         cx.trap_exit(true);
 
         let node = cx.node().clone();
+        if let Ok(store) = Store::of(&node) {
+            for server_type in durable_types {
+                unless_stopping(&node, store.admit(&node, server_type())).await??;
+            }
+        }
         let servers = servers(cx.node(), cx.pid())?;
         if servers.has_history()
             && let Some(store) = servers.store().cloned()
@@ -409,12 +423,16 @@ impl GenServer for DistributedSupervisor {
             tasks: Tasks::default(),
             handed_over: Vec::new(),
             taken_over: Vec::new(),
+            promised: SortedMap::new(),
             role: Role::Active,
             watches_shares: false,
             name,
             registry,
         };
 
+        if store_id.is_some() {
+            LaterArguments::add_host(cx.node(), Arc::clone(&supervisor.name), cx.pid());
+        }
         let prefix = format!("{}/", supervisor.name);
         for (item, holder) in supervisor.registry.watch_items_of(&prefix, cx.pid()) {
             let input = supervisor.holder_changed(item, Some(holder), cx);
@@ -468,6 +486,9 @@ impl GenServer for DistributedSupervisor {
             }
             DistributedSupervisorCall::CanLoad(format, data, reply) => {
                 self.try_state(EncodedState { format, data }, reply);
+            }
+            DistributedSupervisorCall::TakesArgument(question, reply) => {
+                reply.send(self.accepts_for_argument(question, cx));
             }
         }
         Flow::Continue

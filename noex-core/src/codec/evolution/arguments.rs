@@ -147,6 +147,48 @@ impl<'de> Arguments<'de> {
     }
 }
 
+/// An argument of a stored cast that is not `None`.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct StoredArgument<'a> {
+    /// The name of its parameter.
+    pub name: &'a str,
+    /// Whether it is zero, `false` or empty.
+    pub is_zero: bool,
+}
+
+/// Returns the handler and the arguments of a `stored` cast, which is a map that begins with the
+/// field `cast`. Returns `None` unless the cast is a variant with named fields.
+#[must_use]
+pub fn arguments_of(stored: &[u8]) -> Option<(&str, Vec<StoredArgument<'_>>)> {
+    let mut input = Reader::new(stored);
+    let head = [
+        input.token().ok()?,
+        input.token().ok()?,
+        input.token().ok()?,
+    ];
+    let [Token::Map(_), Token::Text(b"cast"), Token::Map(1)] = head else {
+        return None;
+    };
+
+    let outline = Outline::read(input).ok()?;
+    let mut arguments = Vec::new();
+    for mut entry in outline.entries {
+        let is_zero = match entry.value.token().ok()? {
+            Token::Nil => continue,
+            Token::Bool(value) => !value,
+            Token::F32(number) => number.to_bits() == 0,
+            Token::F64(number) => number.to_bits() == 0,
+            Token::Text(bytes) | Token::Bytes(bytes) => bytes.is_empty(),
+            Token::Array(len) | Token::Map(len) => len == 0,
+            other => other.integer() == Some(0),
+        };
+        let name = str::from_utf8(entry.name).ok()?;
+        arguments.push(StoredArgument { name, is_zero });
+    }
+    Some((str::from_utf8(outline.name).ok()?, arguments))
+}
+
 /// Drops the entries of a cast for a handler without parameters. Returns the input after them.
 #[cold]
 pub(in crate::codec) fn drop_all(message: Reader<'_>) -> Result<Reader<'_>, Error> {

@@ -27,12 +27,14 @@ use super::steps::{Number, Start, Steps};
 use crate::backend::auxiliary::VALUE_BYTES_MAX;
 use crate::backend::{Key, RowLane};
 use crate::explorer::{self, BegunAttempt, StepFault};
-use crate::jobs::functions::decode_step;
+use crate::jobs::functions::{Next, QueueAddress, decode_step};
 use crate::jobs::queue::{NewStep, Outcome};
 use crate::jobs::reports::report_blocking;
-use crate::jobs::rows::{JobRow, ReadSteps, Series, read_series};
+use crate::jobs::rows::{JobRow, ReadSteps, Series, StepNames, read_series};
 use crate::jobs::{Failure, JobFunction, StepId};
 use crate::leases::Lease;
+use crate::messages::cause_of_wait;
+use crate::shapes::{Admission, LaterArguments};
 
 /// How often an attempt checks whether an overdue lease is renewed.
 const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_millis(50);
@@ -80,6 +82,7 @@ struct Shared {
     owner: EncodedKey,
     arguments: Bytes,
     series: Option<Series>,
+    names: StepNames,
     steps: Mutex<Steps>,
     /// Notified when the steps may have [settled](Steps::are_settled).
     settled: Notify,
@@ -125,7 +128,7 @@ impl Attempt {
         events: mpsc::UnboundedSender<Event>,
     ) -> Self {
         let mut steps = Steps::default();
-        steps.load(job.steps_in_row());
+        steps.load(job.steps_in_row(), &job.data.names, &function.options);
         let clock = Clock {
             since: Instant::now(),
             storing: 0,
@@ -142,6 +145,7 @@ impl Attempt {
             owner: job.owner.source().key(),
             owner_lane: job.owner,
             arguments: job.data.stored,
+            names: job.data.names,
             steps: Mutex::new(steps),
             settled: Notify::new(),
             has_left: Notify::new(),
@@ -259,11 +263,12 @@ impl Attempt {
         );
         let work = within(scope.clone(), async {
             self.until_lease_is_valid().await?;
-            self.load_series().await?;
+            self.load_series(&function.options).await?;
             let begun = || self.describe(&function.options);
             if let Some(delay) = explorer::with(|explorer| explorer.attempt_begins(begun())) {
                 self.pause(delay).await;
             }
+            self.check_arguments().await?;
             (function.run)(self.clone()).await
         });
         let mut work = Contained::new(Box::pin(catch_future(work)));
@@ -288,7 +293,9 @@ impl Attempt {
             Outcome::Done(_) => _ = explorer.attempt_ends(Some(Ok(()))),
             Outcome::Interrupted => _ = explorer.attempt_ends(None),
             Outcome::Failed(failure) => {
-                if let Some(delay) = explorer.attempt_ends(Some(Err(failure.to_string()))) {
+                if let Some(delay) = explorer.attempt_ends(Some(Err(failure.to_string())))
+                    && failure.next != Next::AwaitRelease
+                {
                     *failure = Failure::after(delay, failure.clone());
                 }
             }
@@ -382,7 +389,32 @@ impl Attempt {
         Ok(())
     }
 
-    async fn load_series(&self) -> Result<(), Failure> {
+    /// Fails if the job has an argument of a later release.
+    async fn check_arguments(&self) -> Result<(), Failure> {
+        let argument = loop {
+            match LaterArguments::admit(&self.0.lease, self.0.owner_kind, self.arguments()) {
+                Admission::Run => return Ok(()),
+                Admission::Wait(argument) => break argument,
+                Admission::Unsure(lookup) => {
+                    let _storing = Storing::begin(&self.0.clock);
+                    Box::pin(lookup.run()).await;
+                    self.until_lease_is_valid().await?;
+                }
+            }
+        };
+
+        if let [number] = self.0.queue.key.0[..] {
+            let address = QueueAddress {
+                owner: self.0.owner_kind,
+                function: self.0.function,
+                number,
+            };
+            argument.ask_for_other_host(self.node(), address.item().into());
+        }
+        Err(Failure::undecodable(cause_of_wait(argument.name())))
+    }
+
+    async fn load_series(&self, options: &JobOptions) -> Result<(), Failure> {
         let Shared {
             lease,
             queue,
@@ -404,7 +436,10 @@ impl Attempt {
             ));
         }
 
-        self.0.steps.lock().load(&read.steps);
+        self.0
+            .steps
+            .lock()
+            .load(&read.steps, &self.0.names, options);
         self.tell(Event::Series(self.id(), read));
         Ok(())
     }
@@ -425,6 +460,10 @@ impl Attempt {
                     path,
                     scope: self.scope(TraceContext::current(), trace::Step::JobStep, &message),
                 }))
+            }
+            Start::Refused(cause) => {
+                cannot_decode(Data::StepName, &cause);
+                Err(self.fail(Failure::undecodable(cause)))
             }
             Start::Leave => {
                 self.until_settled().await;

@@ -15,6 +15,7 @@ use crate::backend::{RowLane, StoredTime};
 use crate::jobs::JobError;
 use crate::jobs::queue::DISCARDED;
 use crate::jobs::rows::{Effect, JobRow, Reason};
+use crate::messages::awaits_release;
 
 /// Ends and failures are counted in periods of this length, for as long as the window.
 const PERIOD_MILLIS: u64 = 5_000;
@@ -150,7 +151,9 @@ impl Activity {
                     self.ends.handle_given_up(job, cause, now);
                 }
             }
-            Effect::Keep { job, reason } if *reason == Reason::Failure => {
+            Effect::Keep { job, reason }
+                if *reason == Reason::Failure && !awaits_release(job.error.as_deref()) =>
+            {
                 let error = job.error.clone().unwrap_or_default();
                 let is_first = job.failures <= 1 && job.data.undecoded <= 1;
                 counts = self.handle_failure(job, error, is_first, now);

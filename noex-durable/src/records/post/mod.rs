@@ -3,6 +3,7 @@
 
 mod state;
 mod shell;
+mod admission;
 mod reading;
 mod pacing;
 mod stateless;
