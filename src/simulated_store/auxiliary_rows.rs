@@ -10,7 +10,7 @@ use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::testing::WallClock;
 use noex_durable::backend::auxiliary::{
     AuxiliaryRows, DISCARDED, Message, MessageId, MessageNumber, NextAttempt, Receipt, Receiver,
-    ReceiverSlot, RequestHash, View,
+    ReceiverSlot, RequestHash, View, trim_of_deletion,
 };
 use noex_durable::backend::auxiliary_tables::{
     Backlog, DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan, PAGE_ROWS,
@@ -79,7 +79,8 @@ impl AuxiliaryData {
     pub(super) fn write(&mut self, state: &Row, rows: &AuxiliaryRows, delay: Delay<'_>) {
         let key = &state.key;
         let own = rows.receipts.iter().map(|receipt| (key, receipt));
-        for (key, receipt) in own.chain(rows.summaries.iter().map(|(owner, row)| (owner, row))) {
+        let others = rows.summaries.iter().chain(rows.birth.as_deref());
+        for (key, receipt) in own.chain(others.map(|(key, row)| (key, row))) {
             self.receipts.set(
                 (key.clone(), receipt.id, receipt.part),
                 Some(receipt.clone()),
@@ -115,7 +116,16 @@ impl AuxiliaryData {
         for (number, data) in &rows.entries {
             self.entries.set((key.clone(), *number), Some(data.clone()));
         }
-        if let Some(first) = rows.first {
+        let mut first = rows.first;
+        if state.data.is_none() && !rows.changes_log() {
+            let mut log = self
+                .entries
+                .range((key.clone(), 0)..(key.clone(), u64::MAX));
+            let newest = log.next_back().map(|((_, number), _)| *number);
+            let trim = self.trims.get(key).copied().unwrap_or(1);
+            first = trim_of_deletion(newest, trim, self.remnant(key));
+        }
+        if let Some(first) = first {
             self.trims.set(key.clone(), Some(first));
             if state.data.is_none() {
                 let first = first.max(self.remnant(key));

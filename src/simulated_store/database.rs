@@ -270,9 +270,12 @@ impl Database {
 
     fn put(&mut self, row: &Row, auxiliary: Option<&AuxiliaryRows>, lease: LeaseId) {
         self.rows.set(row.key.clone(), Some((row.clone(), lease)));
+        let mut delay = |to: &Key, row: &Message| self.interceptor.as_mut()?.delay(to, row);
         if let Some(auxiliary) = auxiliary {
-            let mut delay = |to: &Key, row: &Message| self.interceptor.as_mut()?.delay(to, row);
             self.auxiliary.write(row, auxiliary, &mut delay);
+        } else if row.data.is_none() && is_state(&row.key.kind) {
+            self.auxiliary
+                .write(row, &AuxiliaryRows::default(), &mut delay);
         }
     }
 

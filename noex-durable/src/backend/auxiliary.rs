@@ -13,6 +13,7 @@ use super::interface::Key;
 use super::last_run::{last_run_in, with_last_run};
 use super::layouts::timer_layout;
 use super::{RowLane, StoredTime};
+use crate::log::first_after_deletion;
 
 pub use noex_gen_server::durable::View;
 
@@ -44,11 +45,11 @@ pub const fn is_large(size: usize) -> bool {
 /// It has many writers, so a lower number can be committed after a higher one.
 pub const OUTSIDE_LANE: &[u8] = b"\x01noex.sql\xff\xa7outside";
 
-/// What a commit changes besides the state. All rows except `sent` and `summaries` belong to the
-/// state's key.
+/// What a commit changes besides the state. All rows except `sent`, `summaries` and `birth` belong
+/// to the state's key.
 ///
-/// If the commit deletes the state, the store also removes the key's timers and its view. `own` then
-/// sets no timer, and `view` sets no view.
+/// If a commit deletes the state, with or without these rows, the store also removes the key's timers,
+/// its view and [its log](Self::changes_log). `own` then sets no timer, and `view` sets no view.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AuxiliaryRows {
     /// If one of them is already stored, the commit is bad data.
@@ -56,6 +57,8 @@ pub struct AuxiliaryRows {
     /// The [summaries](Receipt::SUMMARY) of jobs, each with the key of its owner. It is no error if
     /// one is already stored.
     pub summaries: Vec<(Key, Receipt)>,
+    /// Says when an entity was created again. It has a key of its own, and replaces the stored one.
+    pub birth: Option<Box<(Key, Receipt)>>,
     /// New messages and their receivers. The store gives them rising numbers in this order, which are
     /// higher than those of earlier commits. A row that [needs none](MessageId::needs_number) is stored as it is.
     pub sent: Vec<(Receiver, Message)>,
@@ -100,6 +103,13 @@ impl AuxiliaryRows {
         self.own.insert(id, Some(timer));
     }
 
+    /// Returns `true` if these rows append to the log or trim it. If those of a deletion do not, the
+    /// program may not know the log, so the store deletes it: see [`trim_of_deletion`].
+    #[must_use]
+    pub const fn changes_log(&self) -> bool {
+        self.first.is_some() || !self.entries.is_empty()
+    }
+
     /// Returns `true` if what is stored for this row of `own` depends on the stored one.
     #[must_use]
     pub fn is_merged(&self, id: &MessageId) -> bool {
@@ -126,6 +136,9 @@ impl AuxiliaryRows {
     pub fn append(&mut self, later: &Self) {
         self.receipts.extend_from_slice(&later.receipts);
         self.summaries.extend_from_slice(&later.summaries);
+        if later.birth.is_some() {
+            self.birth.clone_from(&later.birth);
+        }
         self.sent.extend_from_slice(&later.sent);
         if !later.own.is_empty() {
             for (id, row) in &later.own {
@@ -156,8 +169,8 @@ impl AuxiliaryRows {
     #[must_use]
     pub fn load(&self) -> Load {
         let mut load = Load::default();
-        let summaries = self.summaries.iter().map(|(_, summary)| summary);
-        for receipt in self.receipts.iter().chain(summaries) {
+        let others = self.summaries.iter().chain(self.birth.as_deref());
+        for receipt in self.receipts.iter().chain(others.map(|(_, row)| row)) {
             load.add(receipt.size());
         }
         for (to, message) in &self.sent {
@@ -176,6 +189,18 @@ impl AuxiliaryRows {
             load.add(view.json.len());
         }
         load
+    }
+}
+
+/// Returns the [`first`](AuxiliaryRows::first) that deletes a stored log, which has this `newest`
+/// entry, `trim` and `remnant`. The last two are 1 if they are not stored. Returns `None` if there is
+/// no log, or if it is deleted already.
+#[must_use]
+pub fn trim_of_deletion(newest: Option<u64>, trim: u64, remnant: u64) -> Option<u64> {
+    match newest {
+        Some(newest) if newest >= trim => first_after_deletion(newest + 1),
+        Some(_) | None if trim > remnant => first_after_deletion(trim),
+        Some(_) | None => None,
     }
 }
 

@@ -48,7 +48,7 @@ async fn open_log_and_view(
     if server.has_view {
         leases.warn_of_encoding(record.node(), server.protocol);
     }
-    // From here on each commit has auxiliary rows, so that a deletion removes the view.
+    // From here on each commit has auxiliary rows, so that it can write the view.
     record.with_collected(|_| {});
 
     let has_state = matches!(found, Found::State(..));
@@ -86,7 +86,7 @@ async fn open_log(
         collected.history.first = page.first;
         collected.history.next = page.next;
         collected.history.group = group;
-        // A program that knows no log leaves it behind when it deletes a state.
+        // Release 0.1.9 leaves the log of a deleted state behind if its program has no log.
         if !has_state && page.first < page.next {
             collected.delete_log();
         }

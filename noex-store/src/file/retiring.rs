@@ -42,8 +42,9 @@ fn retire_states(tables: &Tables, step: &Step) -> Result<Edited<Stepped>, Error>
     };
     Ok(match step.action {
         Action::Count => Ok((stepped, Traces::default())),
+        // Later steps count and remove the other rows.
         Action::Delete => tables
-            .write(&deletions)?
+            .delete_only_states(&deletions)?
             .map(|(_none_refused, traces)| (stepped, traces)),
     })
 }

@@ -166,6 +166,16 @@ impl Tables {
         self.put(
             commits.iter().map(|commit| (commit, self.lease())),
             Commit::outcome,
+            Dependents::Remove,
+        )
+    }
+
+    /// Like [`write`](Self::write), but leaves the timers, views and logs of the deleted states.
+    pub(super) fn delete_only_states(&self, all: &[Commit]) -> Result<Edited<Vec<Key>>, Error> {
+        self.put(
+            all.iter().map(|deletion| (deletion, self.lease())),
+            Commit::outcome,
+            Dependents::Keep,
         )
     }
 
@@ -204,7 +214,7 @@ impl Tables {
         }
 
         let commits = commits.iter().map(|(commit, lease)| (commit, *lease));
-        let edited = self.put(commits, |_, _, _| Outcome::Written)?;
+        let edited = self.put(commits, |_, _, _| Outcome::Written, Dependents::Remove)?;
         Ok(edited.map(|(_, traces)| (refused, traces)))
     }
 
@@ -250,6 +260,7 @@ impl Tables {
         &self,
         commits: impl Iterator<Item = (&'a Commit, LeaseId)>,
         outcome: impl Fn(&Commit, Option<Version>, bool) -> Outcome,
+        dependents: Dependents,
     ) -> Result<Edited<Vec<Key>>, Error> {
         let work = |editor: &mut Editor<'_>| {
             let mut states = editor.transaction.open_table(STATES)?;
@@ -261,12 +272,14 @@ impl Tables {
                     let is_same_lease = last.is_some_and(|last| last.lease == lease);
                     outcome(commit, last.map(|last| last.version), is_same_lease)
                 };
+                let is_deletion = row.data.is_none() && is_state(&row.key.kind);
+                let has_dependents =
+                    is_deletion && commit.auxiliary.is_none() && dependents == Dependents::Remove;
                 match put_commit(&mut states, &mut alarms, editor, commit, lease, decide)? {
+                    Outcome::Written if has_dependents => editor.remove_dependents(row)?,
                     Outcome::Written | Outcome::Repeated => {}
                     Outcome::Refused => refused.push(row.key.clone()),
                 }
-
-                let is_deletion = row.data.is_none() && is_state(&row.key.kind);
                 editor.traces.states.push((row.key.clone(), is_deletion));
             }
             Ok(refused)
@@ -307,6 +320,13 @@ impl Tables {
         }
         Ok(Ok((answer, traces)))
     }
+}
+
+/// What a deletion without auxiliary rows does to the timers, the view and the log of its state.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Dependents {
+    Remove,
+    Keep,
 }
 
 impl Drop for Tables {

@@ -150,9 +150,11 @@ async fn a_node_works_without_the_tables_until_the_owner_migrates(server: &Postg
         data: None,
         ..row("empty", b"a", 2)
     };
-    for state in [row("empty", b"a", 1), deleted] {
+    for state in [row("empty", b"a", 1), deleted.clone()] {
         ann.write(state, AuxiliaryRows::default()).await.unwrap();
     }
+    let plain = ann.store.write(ann.lease, [deleted.into()].into());
+    assert_eq!(plain.await, Ok(vec![]));
     assert_eq!(ann.messages(key("late")).await, []);
     assert_eq!(
         ann.store
@@ -183,6 +185,12 @@ async fn a_missing_grant_is_named_and_hides_no_rows(server: &PostgresServer) {
     }];
     let entries = || ann.store.auxiliary().entries(ann.lease, &reads);
     assert_eq!(entries().await.unwrap_err().to_string(), cause);
+    let deleted = Row {
+        data: None,
+        ..row("denied", b"b", 1)
+    };
+    let plain = ann.store.write(ann.lease, [deleted.into()].into());
+    assert_eq!(plain.await, Ok(vec![]));
 
     server.execute(cause.split_once("run: ").unwrap().1).await;
     ann.write(row("denied", b"a", 1), view("{}")).await.unwrap();

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
-use noex_durable::backend::auxiliary::{AuxiliaryRows, DISCARDED, Receipt, Receiver};
+use noex_durable::backend::auxiliary::{
+    AuxiliaryRows, DISCARDED, Receipt, Receiver, trim_of_deletion,
+};
 use noex_durable::backend::{Key, LeaseId, NO_LEASE, Row, StoredTime};
 use redb::{Error, ReadableTable, Table, WriteTransaction};
 
@@ -83,6 +85,9 @@ impl<'a> Editor<'a> {
                 self.add_receipt(owner, summary)?;
             }
         }
+        if let Some((key, birth)) = rows.birth.as_deref() {
+            self.replace_receipt(key, birth)?;
+        }
         for (to, message) in &rows.sent {
             self.send(to, message)?;
         }
@@ -107,7 +112,11 @@ impl<'a> Editor<'a> {
         for (number, data) in &rows.entries {
             self.add_entry(key, *number, data, Some(StoredTime::floor(wall_clock())))?;
         }
-        if let Some(first) = rows.first {
+        let mut first = rows.first;
+        if state.data.is_none() && !rows.changes_log() {
+            first = self.trim_of_deletion(key)?;
+        }
+        if let Some(first) = first {
             self.trim(key, first)?;
             if state.data.is_none() {
                 self.raise_remnant(&key.remnant(), first)?;
@@ -121,6 +130,14 @@ impl<'a> Editor<'a> {
             self.put(Section::Views.of(key), view_value(view))?;
         }
         Ok(())
+    }
+
+    /// Removes what goes with a state that is deleted by a commit without auxiliary rows.
+    pub(crate) fn remove_dependents(&mut self, state: &Row) -> Result<(), Error> {
+        if self.rows.0.is_none() {
+            return Ok(());
+        }
+        self.write(state, &AuxiliaryRows::default())
     }
 
     /// Keeps the version of a deleted state, so that a retry of its commit is recognized.
@@ -244,6 +261,13 @@ impl<'a> Editor<'a> {
         Ok(())
     }
 
+    fn replace_receipt(&mut self, key: &Key, receipt: &Receipt) -> Result<(), Error> {
+        if let Some(old) = self.remove(receipt_name(key, receipt))? {
+            self.remove(expiry(old.receipt().expires, &old.name))?;
+        }
+        self.add_receipt(key, receipt)
+    }
+
     fn add_expiry(&mut self, expires: StoredTime, name: &Fields) -> Result<(), Error> {
         let written = Fields::default().time(StoredTime::ceil(wall_clock()));
         self.put(expiry(expires, name), written).map(drop)
@@ -272,6 +296,16 @@ impl<'a> Editor<'a> {
         self.put(Section::Trims.of(key), Fields::default().number(first))?;
         self.put(Section::Trimmed.of(key), Fields::default())?;
         Ok(())
+    }
+
+    fn trim_of_deletion(&self, key: &Key) -> Result<Option<u64>, Error> {
+        let log = Section::Entries.of(key);
+        let end = log.clone().number(u64::MAX);
+        let newest = self.rows.range(&log, &end)?.next_back().transpose()?;
+        let newest = newest.map(|row| row.entry().0);
+        let trim = self.rows.trim(key)?;
+        let remnant = self.rows.trim(&key.remnant())?;
+        Ok(trim_of_deletion(newest, trim, remnant))
     }
 
     /// A remnant is not in `Trimmed`, so no release purges it.

@@ -2,9 +2,12 @@
 
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use noex_core::report;
 use noex_durable::backend::BackendError;
+use parking_lot::Mutex;
+use tokio::time::Instant;
 use tokio_postgres::Row;
 
 use crate::postgres::statements::session::{Parameters, Session};
@@ -15,6 +18,9 @@ const MISSING: &str = "the store has no tables for request ids, durable messages
     start a node as the owner of the store's tables, or have the owner run the `sql` that each node \
     logs at its start; running nodes need no restart";
 
+/// For how long deletions don't ask again after an obstacle.
+const DENIAL_TIME: Duration = Duration::from_secs(1);
+
 /// The server is asked before each statement, until it grants access. It is asked again after an
 /// error.
 #[derive(Debug)]
@@ -23,6 +29,8 @@ pub(crate) struct AuxiliaryAccess {
     is_granted: AtomicBool,
     /// Whether access was ever granted. If the tables are missing then, a restore may bring them back.
     was_granted: AtomicBool,
+    /// When a deletion has last met an obstacle.
+    denied_at: Mutex<Option<Instant>>,
 }
 
 /// Why the tables can't be used.
@@ -41,6 +49,7 @@ impl AuxiliaryAccess {
             rights,
             is_granted: AtomicBool::new(false),
             was_granted: AtomicBool::new(false),
+            denied_at: Mutex::new(None),
         }
     }
 
@@ -97,6 +106,21 @@ impl AuxiliaryAccess {
             is_missing: !exists,
             may_have_rows: was_granted || row.get(2),
         }))
+    }
+
+    /// Returns `true` if the deletion of a state can remove its auxiliary rows. A program that needs
+    /// none of these tables must not pay a round trip for each deletion.
+    pub(crate) async fn admits_deletions(
+        &self,
+        session: &impl Session,
+    ) -> Result<bool, BackendError> {
+        let denied_at = *self.denied_at.lock();
+        if !self.is_granted() && denied_at.is_some_and(|time| time.elapsed() < DENIAL_TIME) {
+            return Ok(false);
+        }
+        let is_denied = self.obstacle(session).await?.is_some();
+        *self.denied_at.lock() = is_denied.then(Instant::now);
+        Ok(!is_denied)
     }
 
     /// Fails with `BadData` if there is an obstacle.

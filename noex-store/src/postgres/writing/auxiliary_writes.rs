@@ -26,6 +26,13 @@ const SUMMARIES: Part = "summaries AS (
     SELECT kind, key, id, part, digest, expires, reply FROM {rows} ON CONFLICT DO NOTHING
 )";
 
+const BIRTHS: Part = "births AS (
+    INSERT INTO {schema}.noex_receipt (kind, key, id, part, digest, expires, reply)
+    SELECT kind, key, id, part, digest, expires, reply FROM {rows}
+    ON CONFLICT (kind, key, id, part) DO UPDATE
+    SET digest = excluded.digest, expires = excluded.expires, reply = excluded.reply
+)";
+
 const SENT: Part = "sent AS (
     INSERT INTO {schema}.noex_message (kind, key, lane, due, since, failures, slot, error, data)
     SELECT kind, key, lane, due, since, failures, slot, error, data FROM {rows}
@@ -163,6 +170,27 @@ const REMNANTS: Part = "remnants AS (
     SET first = greatest(stored.first, excluded.first), purge = excluded.purge
 )";
 
+/// This is [`trim_of_deletion`](noex_durable::backend::auxiliary::trim_of_deletion), followed by the
+/// last two parts. A key that has never had a log costs two lookups.
+const OLD_LOGS: Part = "old_logs AS (
+    INSERT INTO {schema}.noex_trim AS stored (kind, key, first, purge)
+    SELECT kind, new.key, greatest(newest + 1, trim) + 1, new.purge FROM {rows}, LATERAL (
+        SELECT (
+            SELECT number FROM {schema}.noex_log WHERE (kind, key) = (r.kind, r.key)
+            ORDER BY number DESC LIMIT 1
+        ) newest, coalesce((
+            SELECT first FROM {schema}.noex_trim
+            WHERE kind = r.kind AND key BETWEEN r.key AND r.key ORDER BY key
+        ), 1) AS trim OFFSET 0
+    ) ends, LATERAL (VALUES (r.key, 0), (r.remnant, 9223372036854775807)) new (key, purge)
+    WHERE newest >= trim OR trim > 1 AND trim > coalesce((
+        SELECT first FROM {schema}.noex_trim
+        WHERE kind = r.kind AND key BETWEEN r.remnant AND r.remnant ORDER BY key
+    ), 1)
+    ON CONFLICT (kind, key) DO UPDATE
+    SET first = greatest(stored.first, excluded.first), purge = excluded.purge
+)";
+
 const VIEWS: Part = "views AS (
     INSERT INTO {schema}.noex_view (kind, key, digest, view)
     SELECT kind, key, digest, view::jsonb FROM {rows}
@@ -191,6 +219,7 @@ pub(crate) struct MessageRow<'a> {
 pub(crate) struct AuxiliaryWrites<'a> {
     pub(crate) receipts: Rows<'a, &'a Receipt>,
     summaries: Rows<'a, &'a Receipt>,
+    births: Rows<'a, &'a Receipt>,
     /// New messages.
     sent: Rows<'a, MessageRow<'a>>,
     /// Messages that have a number.
@@ -203,6 +232,8 @@ pub(crate) struct AuxiliaryWrites<'a> {
     kept: Rows<'a, MessageRow<'a>>,
     /// The deleted states. Their timers and views go with them.
     deleted: Rows<'a, ()>,
+    /// Those of them that may have a log which their commit does not delete.
+    old_logs: Rows<'a, ()>,
     pub(crate) entries: Rows<'a, (u64, &'a [u8])>,
     /// Entries that keep their time, or stay without one.
     pub(crate) copied_entries: Rows<'a, (u64, &'a [u8], Option<StoredTime>)>,
@@ -241,13 +272,20 @@ impl<'a> AuxiliaryWrites<'a> {
             if let Some(auxiliary) = auxiliary {
                 all.add(n, state, auxiliary);
             }
+            if is_deletion(state) {
+                all.deleted.push(n, &state.key, ());
+                if !auxiliary.is_some_and(AuxiliaryRows::changes_log) {
+                    all.old_logs.push(n, &state.key, ());
+                }
+            }
         }
         all
     }
 
-    /// Leaves the timers and views of deleted states as they are.
+    /// Leaves the timers, views and logs of deleted states as they are.
     pub(crate) fn forget_deletions(&mut self) {
         self.deleted.0.clear();
+        self.old_logs.0.clear();
     }
 
     /// Returns `true` if there is a row to store or to take. A deleted state does not count.
@@ -257,7 +295,8 @@ impl<'a> AuxiliaryWrites<'a> {
         let messages = self.sent.len() + own;
         let entries = self.entries.len() + self.copied_entries.len();
         let log = entries + self.trims.len() + self.remnants.len();
-        self.receipts.len() + self.summaries.len() + messages + log + self.views.len() > 0
+        let receipts = self.receipts.len() + self.summaries.len() + self.births.len();
+        receipts + messages + log + self.views.len() > 0
     }
 
     pub(crate) const fn has_deletions(&self) -> bool {
@@ -273,6 +312,7 @@ impl<'a> AuxiliaryWrites<'a> {
 
         draft.add(RECEIPTS, &self.receipts, receipt_columns);
         draft.add(SUMMARIES, &self.summaries, receipt_columns);
+        draft.add(BIRTHS, &self.births, receipt_columns);
 
         draft.add(SENT, &self.sent, message_columns);
         draft.add(PUT, &self.put, message_columns);
@@ -305,6 +345,10 @@ impl<'a> AuxiliaryWrites<'a> {
                 Column::new("remnant", rows.values().map(|(key, _)| key.0.to_vec())),
                 Column::new("first", rows.values().map(|(_, first)| first.cast_signed())),
             ]
+        });
+        draft.add(OLD_LOGS, &self.old_logs, |rows| {
+            let remnants = rows.0.iter().map(|row| row.key.remnant().key.0.to_vec());
+            vec![Column::new("remnant", remnants)]
         });
 
         draft.add(VIEWS, &self.views, |rows| {
@@ -348,6 +392,9 @@ impl<'a> AuxiliaryWrites<'a> {
         for (owner, summary) in &auxiliary.summaries {
             self.summaries.push(n, owner, summary);
         }
+        if let Some((key, birth)) = auxiliary.birth.as_deref() {
+            self.births.push(n, key, birth);
+        }
 
         for (to, message) in &auxiliary.sent {
             let row = MessageRow {
@@ -388,9 +435,6 @@ impl<'a> AuxiliaryWrites<'a> {
 
         if let Some(view) = &auxiliary.view {
             self.views.push(n, key, view);
-        }
-        if state.data.is_none() && is_state(&key.kind) {
-            self.deleted.push(n, key, ());
         }
     }
 }
@@ -470,6 +514,10 @@ impl<'a> Column<'a> {
             values: Box::new(Vec::from_iter(values)),
         }
     }
+}
+
+pub(super) fn is_deletion(row: &Row) -> bool {
+    row.data.is_none() && is_state(&row.key.kind)
 }
 
 fn column<'a, T: Copy, V: Element + 'a>(

@@ -7,7 +7,7 @@ use noex_durable::backend::{
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::auxiliary_writes::AuxiliaryWrites;
+use super::auxiliary_writes::{AuxiliaryWrites, is_deletion};
 use super::history::{Fence, History};
 use super::history_check::explain;
 use super::patches::{Patched, Patches, large_state};
@@ -158,7 +158,7 @@ impl Writer<'_> {
     ) -> Result<Vec<i64>, BackendError> {
         if rows.has_rows() {
             self.access.check(self.channel).await?;
-        } else if rows.has_deletions() && self.access.obstacle(self.channel).await?.is_some() {
+        } else if rows.has_deletions() && !self.access.admits_deletions(self.channel).await? {
             rows.forget_deletions();
         }
 
@@ -228,7 +228,7 @@ impl Writer<'_> {
             &data,
         ];
         let parameters = [&fence.parameters(), columns].concat();
-        if patched.is_none() && all.iter().all(|commit| commit.auxiliary.is_none()) {
+        if patched.is_none() && self.has_only_states(all).await? {
             return refused(&Session::run(&self, &sql::WRITE, &parameters).await?);
         }
 
@@ -244,6 +244,15 @@ impl Writer<'_> {
                 .map(|commit| (&commit.row, commit.auxiliary.as_deref())),
         );
         self.run(frame, &parameters, rows).await
+    }
+
+    /// Returns `true` if the commits change no auxiliary row.
+    async fn has_only_states(self, all: &[Commit]) -> Result<bool, BackendError> {
+        if all.iter().any(|commit| commit.auxiliary.is_some()) {
+            return Ok(false);
+        }
+        let has_deletions = all.iter().any(|commit| is_deletion(&commit.row));
+        Ok(!has_deletions || !self.access.admits_deletions(self.channel).await?)
     }
 
     /// Returns `true` if a write must be repeated with whole states, and remove their bases.
@@ -275,9 +284,8 @@ fn is_large(commit: &Commit) -> bool {
     let Some(rows) = &commit.auxiliary else {
         return false;
     };
-    let is_deletion = commit.row.data.is_none() && is_state(&commit.row.key.kind);
     let load = rows.load();
-    is_deletion || load.rows >= LARGE_ROWS || auxiliary::is_large(load.bytes)
+    is_deletion(&commit.row) || load.rows >= LARGE_ROWS || auxiliary::is_large(load.bytes)
 }
 
 fn refused(answer: &[tokio_postgres::Row]) -> Result<Vec<i64>, BackendError> {

@@ -4,7 +4,7 @@ use noex_durable::backend::auxiliary::AuxiliaryRows;
 use noex_durable::backend::auxiliary_tables::LogPosition::{After, Before};
 use noex_durable::backend::auxiliary_tables::{LogPage, LogRead, PAGE_BYTES, PAGE_ROWS};
 
-use super::writer::{FAR, Writer, entries, entry, key, trim};
+use super::writer::{FAR, Writer, deleted, entries, entry, key, trim, view};
 
 const HIGHEST: u64 = i64::MAX as u64;
 
@@ -13,6 +13,7 @@ pub(super) async fn conform(writer: &Writer<'_>) {
     the_numbers_go_on_after_everything_is_trimmed(writer).await;
     the_numbers_of_a_deleted_log_outlast_each_purge(writer).await;
     a_remnant_hides_no_entry_and_never_goes_down(writer).await;
+    a_deletion_that_knows_no_log_and_no_view_removes_both(writer).await;
     a_page_ends_at_its_limits(writer).await;
 }
 
@@ -109,6 +110,37 @@ async fn the_numbers_of_a_deleted_log_outlast_each_purge(writer: &Writer<'_>) {
     }
     for other in [key("lives", b"b"), key("other lives", b"a")] {
         assert_eq!(writer.reader().log(&other).await, (1, 1, vec![]));
+    }
+}
+
+async fn a_deletion_that_knows_no_log_and_no_view_removes_both(writer: &Writer<'_>) {
+    let reader = writer.reader();
+    for (kind, is_plain) in [("unknown", true), ("unknown too", false)] {
+        let [full, trimmed, none, kept] = [b"a", b"b", b"c", b"d"].map(|it| key(kind, it));
+        for key in [&full, &trimmed, &kept] {
+            writer.commit(key, entries(1..=3)).await;
+            writer.commit(key, view(7, "{}")).await;
+        }
+        writer.commit(&trimmed, trim(4)).await;
+        writer.purge(1).await;
+
+        // The second deletion finds nothing to delete.
+        for _deletion in 0..2 {
+            for (key, first) in [(&full, 5), (&trimmed, 5), (&none, 1)] {
+                if is_plain {
+                    let deletion = deleted(writer.next(key).await).into();
+                    assert_eq!(writer.write(vec![deletion]).await, Ok(vec![]));
+                } else {
+                    writer.delete(key, AuxiliaryRows::default()).await;
+                }
+                assert_eq!(reader.digest(key).await, None);
+                assert_eq!(reader.log(key).await, (first, first, vec![]));
+                writer.purge(FAR).await;
+                assert_eq!(reader.log(key).await, (first, first, vec![]));
+            }
+        }
+        assert_eq!(reader.digest(&kept).await, Some(7));
+        assert_eq!(reader.log(&kept).await, (1, 4, vec![1, 2, 3]));
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use noex::store::Store;
 use noex::testing::cluster;
-use noex_durable::backend::auxiliary::Receipt;
+use noex_durable::backend::auxiliary::{AuxiliaryRows, Receipt};
 use noex_durable::backend::{NO_LEASE, StoredTime};
 use noex_testkit::eventually_within;
 use tempfile::TempDir;
@@ -16,6 +16,26 @@ use crate::cli::program::file_url;
 pub(super) async fn conform(writer: &Writer<'_>) {
     each_call_gets_its_own_receipts_ordered_by_part(writer).await;
     a_receipt_counts_until_it_is_purged(writer).await;
+    a_birth_replaces_the_stored_one_and_its_expiry(writer).await;
+}
+
+async fn a_birth_replaces_the_stored_one_and_its_expiry(writer: &Writer<'_>) {
+    let entity = key("born", b"a");
+    let first = Receipt {
+        reply: None,
+        expires: StoredTime::from_millis(FAR),
+        ..receipt(0, 0)
+    };
+    for birth in [first, receipt(0, 0)] {
+        let rows = AuxiliaryRows {
+            birth: Some(Box::new((entity.remnant(), birth))),
+            ..AuxiliaryRows::default()
+        };
+        writer.commit(&entity, rows).await;
+    }
+    writer.purge(FAR).await;
+    let stored = writer.reader().receipts(&entity.remnant(), 0).await;
+    assert_eq!(stored, [receipt(0, 0)]);
 }
 
 async fn each_call_gets_its_own_receipts_ordered_by_part(writer: &Writer<'_>) {

@@ -7,7 +7,10 @@ use noex::testing::cluster;
 use test_servers::lists::{millis, secs};
 use tokio::time::{Instant, sleep};
 
-use super::chat::{Chat, ChatClient, Other, OtherClient, deploy, host, line, next, on_one_node};
+use super::chat::{
+    Chat, ChatClient, Other, OtherClient, Plain, PlainClient, deploy, host, line, next, on_one_node,
+};
+use super::views::stored_topics;
 
 /// Lets a purge run. The simulated store then has as little of a deleted log as others after a day.
 async fn forget() {
@@ -142,4 +145,24 @@ async fn a_deletion_by_a_repair_reaches_followers_and_keeps_the_numbers() {
         .await
         .unwrap();
     assert_eq!(next(&mut follow).await, Ok(line(3, "new")));
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c102_a_release_without_the_view_and_the_log_deletes_both() {
+    let net = cluster(1).await;
+    host::<Chat>(&net, "a").await;
+    for (key, topic) in [(1, "erased"), (2, "kept")] {
+        let chat = Chat::of(key);
+        net.run_on("a", chat.set_topic(topic.into())).await.unwrap();
+        net.run_on("a", chat.say(topic.into())).await.unwrap();
+    }
+    deploy::<Plain>(&net).await;
+    net.run_on("a", Plain::of(1).forget()).await.unwrap();
+
+    let store = deploy::<Chat>(&net).await;
+    assert_eq!(stored_topics(&store).await, ["kept"]);
+    assert_eq!(store.log::<Chat>(1).after(0, 10).await, Ok(vec![]));
+    assert_eq!(store.log::<Chat>(2).numbers().await, Ok(1..2));
+    forget().await;
+    assert_eq!(store.log::<Chat>(1).numbers().await, Ok(3..3));
 }

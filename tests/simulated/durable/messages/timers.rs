@@ -87,7 +87,7 @@ async fn contract_c68_a_deleted_state_takes_its_timers_along() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_timers_that_an_older_release_has_left_behind_are_removed() {
+async fn a_deletion_by_a_program_without_casts_removes_the_timers() {
     let net = office(&["b"]).await;
     remind(&net, "late", secs(20), 1).await;
     sleep(secs(10)).await;
