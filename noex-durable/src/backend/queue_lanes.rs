@@ -52,6 +52,15 @@ impl KeyHash {
         Self(bytes_at(&row.lane, start))
     }
 
+    /// Returns the form that the data of a job has.
+    pub(crate) fn to_stored(self) -> Bytes {
+        Bytes::copy_from_slice(&self.0)
+    }
+
+    pub(crate) fn from_stored(stored: &[u8]) -> Self {
+        Self(bytes_at(stored, 0))
+    }
+
     pub(crate) fn head(self) -> RowLane {
         RowLane::of_parts(&[&KEY, &self.0])
     }

@@ -147,6 +147,7 @@ impl Adjustment {
             change(controls.keys.entry(form).or_default());
         }
         controls.keys.retain(|_, key| *key != Setting::default());
+        controls.forget_ended_pauses();
 
         // A program names its key exactly, and gets no error for another one.
         if self.key_encodings.is_some() {

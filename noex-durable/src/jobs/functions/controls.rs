@@ -1,6 +1,6 @@
 //! Pure: `Controls`, what a function declares, and what operators have set for it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use noex_core::codec::{decode_value, encode_value};
@@ -8,7 +8,7 @@ use noex_gen_server::durable::Rate;
 use serde::{Deserialize, Serialize};
 
 use super::job_key::{JobKey, KeyShape};
-use crate::backend::{Arrays, Forms, Row, StoredTime};
+use crate::backend::{Arrays, Forms, KeyHash, Row, StoredTime};
 use crate::jobs::JobFunction;
 
 /// Each queue that has jobs reads the row once a second.
@@ -27,6 +27,13 @@ pub struct Controls {
     /// When the last pause of the function has ended, if its jobs are to be spread out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) resumed: Option<StoredTime>,
+    /// The names that `per` has had while a key was paused. Jobs may still wait under them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) earlier: BTreeSet<String>,
+    /// The paused keys that their jobs have in another form, and that form. A release with another
+    /// `per` lacks the type that converts them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) texts: BTreeMap<String, String>,
 }
 
 /// What the attribute says in the release that has last run the first queue.
@@ -65,8 +72,50 @@ impl Controls {
     pub(crate) fn declare(&mut self, new: Declared) -> bool {
         let name = |declared: &Declared| declared.per.as_ref().map(|per| per.name.clone());
         let is_other = name(&self.declared) != name(&new);
+        self.earlier.extend(name(&self.declared));
+        if let Some(per) = &new.per {
+            self.earlier.remove(&per.name);
+        }
         self.declared = new;
+        self.forget_ended_pauses();
         is_other && (!self.keys.is_empty() || self.each_key != Setting::default())
+    }
+
+    /// Records the forms that the jobs of the paused keys have.
+    pub(crate) fn add_texts(&mut self, key_type: JobKey) {
+        for (stored, setting) in &self.keys {
+            if setting.is_paused
+                && !self.texts.contains_key(stored)
+                && let Some(text) = key_type.of_setting(stored)
+            {
+                self.texts.insert(stored.clone(), text);
+            }
+        }
+    }
+
+    pub(crate) fn forget_ended_pauses(&mut self) {
+        let is_paused = |key: &String| self.keys.get(key).is_some_and(|set| set.is_paused);
+        self.texts.retain(|key, _| is_paused(key));
+        if !self.keys.values().any(|setting| setting.is_paused) {
+            self.earlier.clear();
+        }
+    }
+
+    /// Returns the paused keys of the names that `per` has had before this `name`.
+    pub(crate) fn held_keys(&self, name: Option<&str>) -> Vec<KeyHash> {
+        // The queue may have failed to store its declaration.
+        let declared = self.declared.per.iter().map(|per| &per.name);
+        let mut held = Vec::new();
+        for earlier in self.earlier.iter().chain(declared) {
+            if Some(earlier.as_str()) == name {
+                continue;
+            }
+            for (key, _) in self.keys.iter().filter(|(_, setting)| setting.is_paused) {
+                held.push(KeyHash::of(earlier, key));
+                held.extend(self.texts.get(key).map(|text| KeyHash::of(earlier, text)));
+            }
+        }
+        held
     }
 
     /// Returns those of `keys` that are paused in any form.

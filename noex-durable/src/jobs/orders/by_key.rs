@@ -2,11 +2,13 @@
 //!
 //! A job that can't begin when it is read is *filed*: later pages leave it out, and it gets a
 //! ticket under its key. Only some keys are in memory. Each other one has a stored *turn*.
+//!
+//! A paused key of an earlier `per` is *held*: its jobs keep that key until the pause ends.
 
 use std::mem;
 use std::time::Duration;
 
-use noex_core::sorted::{SortedMap, sort};
+use noex_core::sorted::{SortedMap, SortedSet, sort};
 use noex_gen_server::durable::{JobId, Per};
 
 use super::audit::Audit;
@@ -41,13 +43,15 @@ const TICK: Duration = Duration::from_micros(1);
 
 #[derive(Debug)]
 pub(super) struct ByKey {
-    per: Per,
+    /// `None` if the function only has held keys. All other jobs then share one key.
+    per: Option<Per>,
     key_of: JobKey,
     give_up_after: Option<Duration>,
     /// The setting of each key, and the keys that have one of their own. These have to stay in
     /// memory while they wait, because the stored turns are sorted for one rate.
     usual: Setting,
     unusual: SortedMap<KeyHash, Setting>,
+    held: SortedSet<KeyHash>,
     keys: SortedMap<KeyHash, KeyLines>,
     /// No turn of another key sorts before this lane. `None` if there is no such turn.
     unread: Option<RowLane>,
@@ -189,6 +193,10 @@ impl Order for ByKey {
         }
     }
 
+    fn popped_key(&self) -> Option<KeyHash> {
+        self.per.map(|_| self.popped)
+    }
+
     fn handle_notice(&mut self, notice: OrderNotice<'_>) {
         match notice {
             OrderNotice::Ranges(found) => self.handle_ranges(found),
@@ -268,7 +276,7 @@ impl Order for ByKey {
 
 impl ByKey {
     pub(super) fn new(
-        per: Per,
+        per: Option<Per>,
         key_of: JobKey,
         give_up_after: Option<Duration>,
         may_have_turns: bool,
@@ -277,8 +285,9 @@ impl ByKey {
             per,
             key_of,
             give_up_after,
-            usual: Setting::new(per.limit, per.rate),
+            usual: per.map_or_else(Setting::default, |per| Setting::new(per.limit, per.rate)),
             unusual: SortedMap::new(),
+            held: SortedSet::new(),
             keys: SortedMap::new(),
             unread: may_have_turns.then(|| KeyHash::MIN.turn(Duration::ZERO)),
             arrivals: SortedMap::new(),
@@ -308,18 +317,30 @@ impl ByKey {
     }
 
     fn handle_controls(&mut self, controls: &Controls) {
-        let declared = Setting::new(self.per.limit, self.per.rate);
-        self.usual = controls.each_key.over(declared);
         let before = mem::take(&mut self.unusual);
-        for (key, setting) in controls.keys_for(self.key_of) {
-            let key = KeyHash::of(self.per.name, &key);
-            let setting = setting.over(self.usual);
-            self.unusual.insert(key, setting);
-            // Its stored turn may be too late for its new rate.
-            if setting.rate != self.usual.rate && before.get(&key) != Some(&setting) {
-                self.arrivals.entry(key).or_default();
+        if let Some(per) = self.per {
+            self.usual = controls.each_key.over(Setting::new(per.limit, per.rate));
+            for (key, setting) in controls.keys_for(self.key_of) {
+                let key = KeyHash::of(per.name, &key);
+                let setting = setting.over(self.usual);
+                self.unusual.insert(key, setting);
+                // Its stored turn may be too late for its new rate.
+                if setting.rate != self.usual.rate && before.get(&key) != Some(&setting) {
+                    self.arrivals.entry(key).or_default();
+                }
             }
         }
+
+        self.held = SortedSet::new();
+        let paused = Setting {
+            is_paused: true,
+            ..self.usual
+        };
+        for key in controls.held_keys(self.per.map(|per| per.name)) {
+            self.held.insert(key);
+            self.unusual.insert(key, paused);
+        }
+
         for (key, lines) in &mut self.keys {
             lines.setting = *self.unusual.get(key).unwrap_or(&self.usual);
         }
@@ -512,7 +533,7 @@ impl ByKey {
         for ((key, kind, ticket), mut rows) in tickets.into_iter().zip(found) {
             // A job leaves its ticket behind if it is cancelled, parked or too old.
             match rows.pop().and_then(QueueRow::into_filed_job) {
-                Some(row) if self.key_of_row(&row) == key => {
+                Some(row) if self.held.contains(&key) || self.key_of_row(&row) == key => {
                     self.load(key, None).add(kind, Waiting { ticket, row });
                     continue;
                 }
@@ -628,8 +649,18 @@ impl ByKey {
 
     /// The jobs that can't be decoded share a key.
     fn key_of_row(&self, row: &StoredJob) -> KeyHash {
-        let key = self.key_of.of_row(row).unwrap_or_default();
-        KeyHash::of(self.per.name, &key)
+        // A job that waits for a retry has no ticket yet that could name its held key.
+        if !self.held.is_empty()
+            && let Some(last) = row.without_arguments().data.key
+            && let last = KeyHash::from_stored(&last)
+            && self.held.contains(&last)
+        {
+            return last;
+        }
+        let Some(per) = self.per else {
+            return KeyHash::of("", "");
+        };
+        KeyHash::of(per.name, &self.key_of.of_row(row).unwrap_or_default())
     }
 }
 

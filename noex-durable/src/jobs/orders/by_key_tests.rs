@@ -28,7 +28,7 @@ struct Rig {
 impl Rig {
     fn new(per: Per, places: usize) -> Self {
         Self {
-            order: ByKey::new(per, KEY, None, false),
+            order: ByKey::new(Some(per), KEY, None, false),
             places,
             rows: SortedMap::new(),
             running: Vec::new(),
@@ -194,7 +194,7 @@ fn the_next_queue_finds_the_filed_jobs_even_under_another_per() {
         rig.add([1, 1, 2]);
         rig.fill();
 
-        rig.order = ByKey::new(Per { name, ..PER }, KEY, None, true);
+        rig.order = ByKey::new(Some(Per { name, ..PER }), KEY, None, true);
         rig.now = rig.now + SKEW;
         rig.places = 3;
         assert_eq!(rig.fill().len(), 3);
@@ -246,7 +246,7 @@ fn the_audit_removes_only_the_rows_of_ended_jobs_although_no_key_can_run() {
     rig.rows
         .retain(|_, row| row.id.job_id().is_none_or(|id| id == last));
 
-    rig.order = ByKey::new(PER, KEY, None, true);
+    rig.order = ByKey::new(Some(PER), KEY, None, true);
     rig.fill();
     for rows_left in [4, 0] {
         for _walk in 0..2 {

@@ -5,8 +5,8 @@ use noex_gen_server::durable::{JobId, JobOptions};
 use super::by_key::ByKey;
 use super::oldest_first::OldestFirst;
 use super::share::Share;
-use crate::backend::StoredTime;
 use crate::backend::auxiliary::NextAttempt;
+use crate::backend::{KeyHash, StoredTime};
 use crate::jobs::rows::{LineKind, NextCommit, Page, PagePart, QueueRow, Sought, StoredJob};
 use crate::jobs::{Controls, JobKey};
 
@@ -41,6 +41,11 @@ pub(crate) trait Order: Send + Sync {
         None
     }
 
+    /// Returns the key of the job that was popped last, if the order has keys.
+    fn popped_key(&self) -> Option<KeyHash> {
+        None
+    }
+
     fn handle_notice(&mut self, _notice: OrderNotice<'_>) {}
 
     /// Adds its own rows to the commit, after the last `pop` of a round.
@@ -64,19 +69,22 @@ pub(crate) trait Order: Send + Sync {
 }
 
 /// Returns the order for the queue `number` of a function. A queue without commits has no rows of
-/// an earlier order.
+/// an earlier order. `has_held_keys` says whether jobs may wait under the paused keys of an earlier
+/// `per`, which only an order with keys can leave out.
 pub(crate) fn order_for(
     options: &JobOptions,
     key: JobKey,
     number: u8,
     has_commits: bool,
+    has_held_keys: bool,
 ) -> Box<dyn Order> {
-    match options.per {
-        // The other queues only pass their jobs on to this one.
-        Some(per) if number == 0 && options.alias_of.is_none() => {
-            Box::new(ByKey::new(per, key, options.give_up_after, has_commits))
-        }
-        Some(_) | None => Box::new(OldestFirst::new(options.give_up_after.is_some())),
+    // The other queues only pass their jobs on to the first one.
+    let is_first = number == 0 && options.alias_of.is_none();
+    if is_first && (options.per.is_some() || has_held_keys) {
+        let give_up_after = options.give_up_after;
+        Box::new(ByKey::new(options.per, key, give_up_after, has_commits))
+    } else {
+        Box::new(OldestFirst::new(options.give_up_after.is_some()))
     }
 }
 

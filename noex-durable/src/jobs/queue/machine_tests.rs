@@ -59,7 +59,7 @@ impl Rig {
     }
 
     fn with(setup: Setup) -> Self {
-        let order = order_for(&setup.options, KEY, setup.number, setup.has_commits);
+        let order = order_for(&setup.options, KEY, setup.number, setup.has_commits, false);
         Self {
             queue: Queue::new(setup, order),
             now: NOW,

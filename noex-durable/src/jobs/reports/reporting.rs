@@ -8,7 +8,7 @@ use crate::backend::auxiliary::Message;
 use crate::backend::{Key, RowLane};
 use crate::jobs::rows::{Change, Effect, Reason};
 use crate::jobs::{JobError, job_function_of};
-use crate::messages::MessageSource;
+use crate::messages::{MessageSource, awaits_release};
 
 pub(crate) fn report_dropped_result(node: &LocalNode, owner: &Key, result: &Message) {
     let Key { kind, key } = owner;
@@ -39,8 +39,8 @@ pub(crate) fn report_other_keys(node: &LocalNode, queue: &Key) {
     let kind = &queue.kind;
     report!(
         warn, node, EventKind::BadSetting, %kind,
-        "`per` of a job has changed: the pauses and limits of its old keys don't hold back their \
-         jobs; check `noex store settings`"
+        "`per` of a job has changed: the jobs that have waited under a paused key stay until that \
+         key is resumed, and its old limits hold back no job; check `noex store settings`"
     );
 }
 
@@ -125,6 +125,11 @@ fn report_change(node: &LocalNode, queue: &Key, change: &Change) {
         Effect::Keep { job, reason } if *reason != Reason::None => {
             let what = if job.due.is_parked() {
                 What::Parked
+            } else if awaits_release(job.error.as_deref()) {
+                if job.data.undecoded > 1 {
+                    return;
+                }
+                What::AwaitsRelease
             } else if job.data.undecoded > 0 {
                 if job.data.undecoded == 1 {
                     let function = job_function_of(&queue.kind).unwrap_or_default();
@@ -179,6 +184,10 @@ fn report_change(node: &LocalNode, queue: &Key, change: &Change) {
                 "job can't be decoded: it waits, and continues after a roll-back or a fix"
             );
         }
+        What::AwaitsRelease => report!(
+            warn, node, EventKind::MessageWaits, kind, %job, %owner, reason, trace_id, baggage,
+            "job waits for a later release"
+        ),
         What::GaveUp => report!(
             warn, node, EventKind::JobFailed, kind, %job, %owner, reason, trace_id,
             baggage,
@@ -196,6 +205,7 @@ fn report_change(node: &LocalNode, queue: &Key, change: &Change) {
 enum What {
     Retried { failures: u32 },
     Undecodable,
+    AwaitsRelease,
     GaveUp,
     Parked,
 }

@@ -138,7 +138,17 @@ impl JobQueue {
                 started: rows.now(),
                 has_commits: rows.has_commits(),
             };
-            let order = order_for(&setup.options, function.key, number, setup.has_commits);
+            let mut has_held_keys = false;
+            if rows.is_first {
+                has_held_keys = rows.declare().await.map_err(ExitReason::error)?;
+            }
+            let order = order_for(
+                &setup.options,
+                function.key,
+                number,
+                setup.has_commits,
+                has_held_keys,
+            );
             let (events_tx, events) = event_channel();
             let mut shell = Shell {
                 pid,
@@ -221,10 +231,6 @@ impl Shell {
         woken: &Notify,
         mut is_stopped: watch::Receiver<bool>,
     ) -> Result<(), BackendError> {
-        if self.rows.is_first {
-            self.rows.declare().await?;
-        }
-
         loop {
             let is_asked = *is_stopped.borrow_and_update();
             let node = &self.rows.lease().node;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use noex_core::sorted::SortedMap;
 use noex_core::{ExitReason, Pid};
-use noex_gen_server::durable::{JobId, WakeUp, encode_if_exists};
+use noex_gen_server::durable::{WakeUp, encode_if_exists};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 
@@ -23,8 +23,8 @@ use crate::jobs::reports::{
     Activity, Summary, report_changes, report_one_node, report_other_keys, report_unfit_key,
 };
 use crate::jobs::rows::{
-    Change, Effect, PagePart, QueueRow, Reason, ResidenceId, Resident, Sought, StoredJob, Write,
-    rows_of, rows_under,
+    Change, Effect, JobRow, PagePart, QueueRow, Reason, ResidenceId, Resident, Sought, StoredJob,
+    Write, rows_of, rows_under,
 };
 use crate::jobs::{JobError, JobFunction};
 use crate::leases::{Lease, Load, OpenKey, TaskClaim, Writer};
@@ -235,6 +235,11 @@ impl QueueRows {
             let controls = Controls::decode(&row);
             if self.is_first {
                 self.check(&controls);
+                let mut declared = controls.clone();
+                self.add_texts(&mut declared);
+                if declared != controls {
+                    self.declare().await?;
+                }
             }
             self.controls = Some((row.version, controls.function));
             self.has_pause =
@@ -252,7 +257,9 @@ impl QueueRows {
     fn check(&self, controls: &Controls) {
         let JobFunction { options, key, .. } = &self.function;
         let node = &self.lease().node;
+        // The pause of a key that an earlier `per` has had does hold back jobs.
         if options.per.is_some()
+            && controls.earlier.is_empty()
             && let Some(unfit) = controls.keys.keys().find(|stored| !key.fits(stored))
         {
             report_unfit_key(node, self.key(), unfit);
@@ -269,31 +276,43 @@ impl QueueRows {
         }
     }
 
-    /// Stores what the function declares, for the tools.
-    pub(super) async fn declare(&self) -> Result<(), BackendError> {
+    /// Stores what the function declares, for the tools and for later releases. Returns `true` if
+    /// jobs may wait under the paused keys of an earlier `per`.
+    pub(super) async fn declare(&self) -> Result<bool, BackendError> {
         let lease = self.lease();
-        let declared = Declared::of(&self.function);
         let declare = || async {
             let old = read_row(lease.backend(), &Key::job_controls(&self.key().kind)).await?;
-            let mut controls = Controls::decode(&old);
-            if old.data.is_none() || controls.declared != declared {
-                if controls.declare(declared.clone()) {
-                    report_other_keys(&lease.node, self.key());
-                }
+            let stored = Controls::decode(&old);
+            let mut controls = stored.clone();
+            if controls.declare(Declared::of(&self.function)) {
+                report_other_keys(&lease.node, self.key());
+            }
+            self.add_texts(&mut controls);
+
+            let mut is_stored = old.data.is_some() && controls == stored;
+            if !is_stored {
                 let new = controls.encode(&old).expect("it has no more keys");
                 // Only the first queue creates the row.
                 let change = Replacement::new(old, new, None);
-                return change.apply(lease.backend(), lease.number).await;
+                is_stored = change.apply(lease.backend(), lease.number).await?;
             }
-            Ok(true)
+            Ok((is_stored, !controls.earlier.is_empty()))
         };
         // If the row is locked for long, the tools go by the last release until the next start.
-        for _attempt in 0..DECLARATIONS_MAX {
-            if lease.until_known(declare).await? {
-                break;
+        let mut attempts = 0;
+        loop {
+            let (is_stored, has_held_keys) = lease.until_known(declare).await?;
+            attempts += 1;
+            if is_stored || attempts == DECLARATIONS_MAX {
+                return Ok(has_held_keys);
             }
         }
-        Ok(())
+    }
+
+    fn add_texts(&self, controls: &mut Controls) {
+        if self.function.options.per.is_some() {
+            controls.add_texts(self.function.key);
+        }
     }
 
     /// Returns the next rows that a `purge` removes, and whether none follow.
@@ -491,7 +510,7 @@ impl QueueRows {
 
     fn sent_by(&self, change: &Change) -> Option<Sent> {
         match &change.effect {
-            Effect::Finish(job, cast) => Some(self.result(job.id, &job.owner, cast.clone()?)),
+            Effect::Finish(job, cast) => Some(self.result(job, cast.clone()?)),
             Effect::Abandon { job, error, .. } => {
                 let arguments = &job.data.stored;
                 let mut cast = (self.function.encode_error)(job.id, error.clone(), arguments)?;
@@ -499,7 +518,7 @@ impl QueueRows {
                 if *error == JobError::Cancelled {
                     cast = encode_if_exists(cast).expect("an id and an error are small");
                 }
-                Some(self.result(job.id, &job.owner, cast))
+                Some(self.result(job, cast))
             }
             Effect::Forward(row, function) => {
                 let first = QueueAddress {
@@ -525,10 +544,13 @@ impl QueueRows {
 
     /// Returns the message with the result of a job. It has a lane of its own, so that its failure
     /// holds back no other result.
-    fn result(&self, id: JobId, owner: &RowLane, cast: Bytes) -> Sent {
-        let key = owner.source().key();
+    fn result(&self, job: &JobRow, mut cast: Bytes) -> Sent {
+        if let Some(stamp) = job.data.stamp {
+            cast = stamp.add_to(&cast);
+        }
+        let key = job.owner.source().key();
         let slot = (self.function.slot_of)(&key);
-        let id = encode_key(&id).expect("a text can be encoded");
+        let id = encode_key(&job.id).expect("a text can be encoded");
         let job = Key::new(Arc::clone(&self.key().kind), id);
         let kind = (self.function.owner)().into();
         Sent {
