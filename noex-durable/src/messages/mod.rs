@@ -17,6 +17,7 @@ mod new_data;
 mod intake;
 mod series;
 mod lineage;
+mod stamp;
 mod failure;
 mod quarantine;
 mod rewrite_limit;
@@ -27,8 +28,8 @@ pub use source::{MessageSource, ServerId};
 pub(crate) use address::{receiver_of, slot_of};
 pub(crate) use cast_name::{cast_name, has_cast};
 pub(crate) use failure::{
-    BACKOFF_MAX, Company, FAILURES_MAX, after_crashes, after_failure, backoff, before_attempt,
-    stored_cause,
+    BACKOFF_MAX, Company, FAILURES_MAX, after_crashes, after_failure, awaiting_release,
+    awaits_release, backoff, before_attempt, cause_of_wait, stored_cause,
 };
 pub(crate) use intake::{Intake, Output, Task};
 pub(crate) use lineage::Lineage;
@@ -37,3 +38,4 @@ pub(crate) use outflow::{LANE_MAX, Outflow};
 pub(crate) use quarantine::{Permit, Quarantine};
 pub(crate) use rewrite_limit::{RewriteGuard, RewriteLimit};
 pub(crate) use series::next_run;
+pub(crate) use stamp::Stamp;

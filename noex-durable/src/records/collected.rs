@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use super::birth::Birth;
 use super::history::History;
 use crate::backend::Version;
 use crate::backend::auxiliary::{AuxiliaryRows, Load, ROW_BYTES_MAX, Receipt, VALUE_BYTES_MAX};
@@ -36,6 +37,7 @@ pub(crate) struct Collected {
     queued: VecDeque<Queued>,
     queued_load: Load,
     pub(super) history: History,
+    pub(super) birth: Birth,
     pub(crate) read_ahead: ReadAhead,
 }
 

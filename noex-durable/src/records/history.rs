@@ -67,6 +67,7 @@ impl Collected {
             }
             return;
         };
+        self.store_birth();
         if !is_changed && self.history.digest.is_some() {
             return;
         }

@@ -14,12 +14,14 @@ mod calls;
 mod callers;
 mod post;
 mod own_jobs;
+mod birth;
 mod explored;
 mod waiters;
 mod shared;
 mod names;
 mod opening;
 mod history_start;
+mod later_fields;
 mod newer_format;
 
 pub use newer_format::{NewerFormat, UndecodedState};

@@ -16,8 +16,10 @@ use noex_gen_server::moving::cause_of;
 use noex_gen_server::versions::{DroppedFields, EncodedState};
 use parking_lot::Mutex;
 
+use super::birth::begin_life;
 use super::calls::look_up;
 use super::history_start::{Found, open_history};
+use super::later_fields::carry_later_fields;
 use super::newer_format::{pass_on, pass_on_undecoded};
 use super::post::{PostShell, drop_late_rows};
 use super::{Record, Records};
@@ -41,6 +43,10 @@ pub(super) async fn open(
     effects: &Arc<Effects>,
 ) -> Result<Opened, ExitReason> {
     let server_type = server.server_type();
+    // The host of an entity has done this.
+    if let Home::Named = location.home {
+        Box::pin(records.shapes.admit(server.node(), &server_type)).await?;
+    }
     let key = key_of(server_type.protocol, &location);
     let calls = Vec::from_iter(server.queued_ids().iter().map(|id| id.hash));
     let start = StartRead {
@@ -100,6 +106,9 @@ pub(super) async fn open(
         record.with_collected(|collected| collected.read_ahead = read);
     }
 
+    if row.is_none() {
+        begin_life(&record);
+    }
     match location.home {
         Home::Entity(_) => read_first_page(&record, server, row.is_some()).await?,
         // A named server is not started by its messages, and so can't know whether it has some.
@@ -142,12 +151,15 @@ async fn load(
         Ok(loaded) => loaded,
         Err(error) => return Err(give_up(record, server, location, stored, error).await),
     };
-    explorer::with(|explorer| {
-        explorer.sees(Seen::Loads(&record.name(), &|| loaded.dropped.clone()));
-    });
-    DroppedFields::report(server.node(), server_type.protocol, &loaded.dropped);
     record.loaded(&stored, &loaded, row.due);
     let state = Contained::new(loaded.state);
+    let mut dropped = loaded.dropped;
+    if let Some(row) = loaded.inexact {
+        Box::pin(carry_later_fields(record, &server_type, row, &mut dropped)).await?;
+    }
+    explorer::with(|explorer| explorer.sees(Seen::Loads(&record.name(), &|| dropped.clone())));
+    DroppedFields::report(server.node(), server_type.protocol, &dropped);
+
     let found = Found::State(row, state.stored_view());
     open_history(record, server_type, found, auxiliary).await?;
     Ok(Opened::State(state.into_inner()))

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use noex_gen_server::durable::{CastDigest, JobId, JobOptions};
 
 use super::Record;
+use super::birth::stamp_of_job;
 use super::collected::Added;
 use super::post::PostShell;
 use crate::backend::RowLane;
@@ -36,6 +37,7 @@ pub(crate) fn add_job(
     match arguments {
         Ok(arguments) => {
             let mut row = JobRow::new(id, owner.key(), arguments, function, now);
+            row.data.stamp = Some(stamp_of_job(owner));
             if function.has_one_queue() {
                 row.due = NextAttempt::at(owner.with_post(|post| post.job_order.next_due(id, now)));
             }

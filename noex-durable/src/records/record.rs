@@ -17,7 +17,7 @@ use noex_gen_server::durable::{
     ActiveServers, BoxFuture, CastDigest, Change, CommitMark, Destination, Home, JobId, JobOptions,
     Keeper, LogSource, NOT_READ_ONLY, OwnWork, Prompted, RequestId,
 };
-use noex_gen_server::versions::{EncodedState, Loaded, Storable};
+use noex_gen_server::versions::{Carrier, EncodedState, Loaded, Storable};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -113,6 +113,11 @@ impl Record {
         self.start_alarm_timer(alarm);
     }
 
+    /// Adds the fields of `carrier` to each changed state.
+    pub(super) fn carry(&self, carrier: Carrier) {
+        self.state.lock().carry(carrier);
+    }
+
     /// Queues the deletion of a state that is not stored, so that the store removes what goes with it.
     pub(super) fn delete_again(&self) -> Result<(), ExitReason> {
         let mut state = self.state.lock();
@@ -145,6 +150,11 @@ impl Record {
 
     pub(crate) fn key(&self) -> &Key {
         &self.open.key
+    }
+
+    /// Returns its slot or its name, unless the store is not shared.
+    pub(crate) fn item(&self) -> Option<Arc<str>> {
+        self.open.fenced.claim.item.clone()
     }
 
     pub(crate) fn pid(&self) -> Pid {
@@ -509,7 +519,7 @@ impl Keeper for Record {
             Change::Delete { has_casts } => {
                 let mut state = self.state.lock();
                 if has_casts {
-                    // The store only removes the timers if the commit has auxiliary rows, even if none.
+                    // A file only keeps the version of the state if the commit has auxiliary rows.
                     state.collected();
                 }
                 state.delete();

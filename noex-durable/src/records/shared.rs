@@ -6,11 +6,13 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use noex_core::effects::Effects;
+use noex_core::sorted::SortedSet;
 use noex_core::{ExitReason, LocalNode, Pid};
 use noex_gen_server::durable::{
     BoxFuture, Durability, Opened, Registration, StartingServer, StateLocation,
 };
 use noex_gen_server::{Name, durable};
+use parking_lot::Mutex;
 
 use super::opening::open;
 use super::{DueWork, Record, WorkStatus, names};
@@ -21,12 +23,14 @@ use crate::leases::Leases;
 use crate::log::{Followers, StoredLog};
 use crate::messages::{Quarantine, RewriteLimit};
 use crate::scans::Scanner;
+use crate::shapes::ShapeRecords;
 
 #[derive(Debug)]
 pub(crate) struct Records {
     pub(super) leases: Leases,
     pub(super) origin: Origin,
     pub(crate) conflicts: Conflicts,
+    pub(crate) shapes: Arc<ShapeRecords>,
     pub(crate) scanner: Arc<Scanner>,
     pub(crate) followers: Arc<Followers>,
     pub(crate) quarantine: Arc<Quarantine>,
@@ -34,29 +38,49 @@ pub(crate) struct Records {
     pub(crate) activities: Activities,
     /// How many jobs the servers of this node have started.
     pub(super) job_count: AtomicU64,
+    /// The entity types of this node that have jobs.
+    job_owners: Mutex<SortedSet<&'static str>>,
+    /// How often an entity of these types has started without a state.
+    pub(super) births: AtomicU64,
 }
 
 /// Gives each durable server that starts its record.
 struct Opener(Arc<Records>);
 
 impl Records {
-    pub(crate) fn new(leases: Leases, conflicts: Conflicts, origin: Origin) -> Self {
+    pub(crate) fn new(
+        leases: Leases,
+        conflicts: Conflicts,
+        shapes: ShapeRecords,
+        origin: Origin,
+    ) -> Self {
         Self {
             scanner: Arc::new(Scanner::new(leases.clone())),
             leases,
             origin,
             conflicts,
+            shapes: Arc::new(shapes),
             followers: Arc::new(Followers::new()),
             quarantine: Arc::default(),
             rewrite_limit: RewriteLimit::new(),
             activities: Arc::default(),
             job_count: AtomicU64::new(0),
+            job_owners: Mutex::new(SortedSet::new()),
+            births: AtomicU64::new(0),
         }
     }
 
     /// Lets durable servers start on `node`.
     pub(crate) fn install(self: &Arc<Self>, node: &LocalNode) {
         durable::install(node, Opener(Arc::clone(self)));
+    }
+
+    pub(crate) fn add_job_owner(&self, kind: &'static str) {
+        self.job_owners.lock().insert(kind);
+    }
+
+    pub(super) fn has_jobs(&self, kind: &str) -> bool {
+        self.job_owners.lock().iter().any(|owner| *owner == kind)
     }
 
     /// Returns the log of the server with this `key`, which need not run.
@@ -88,7 +112,7 @@ impl Durability for Opener {
         location: &StateLocation,
         names: Vec<Box<dyn Name>>,
     ) -> BoxFuture<'static, Registration> {
-        names::register(&self.0.conflicts, server, location, names)
+        names::register(&self.0, server, location, names)
     }
 
     fn open<'a>(

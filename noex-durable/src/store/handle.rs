@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use noex_core::codec::decode_value;
 use noex_core::id::EncodedKey;
-use noex_core::{LocalNode, Pid, task};
+use noex_core::{ExitReason, LocalNode, Pid, task};
+use noex_gen_server::durable::ServerType;
 use noex_gen_server::moving::cause_of;
 use noex_gen_server::versions::{describe_formats, own_format};
 use noex_gen_server::{GenServer, HasLog, Log, versions};
@@ -19,9 +20,10 @@ use super::StateKey;
 use super::notices::watch_notices;
 use super::patrol::patrol;
 use super::purge::purge;
-use crate::backend::pages::BackendRows;
+use crate::backend::pages::{BackendRows, Rows};
 use crate::backend::{
     Backend, BackendError, CLAIMS, Key, Origin, Scan, StateInfo, StoreError, StoredTime, read_row,
+    shape_keys,
 };
 use crate::conflicts::{Conflicts, HOLDER_CHECK, Joiner, StoreServer};
 use crate::jobs::{JobActivity, Jobs};
@@ -29,6 +31,7 @@ use crate::leases::{Claim, Connection, Lease, Leases, StoreStats, Until, expire_
 use crate::messages::Outbox;
 use crate::records::{DueWork, Records, WorkStatus};
 use crate::scans::Scanner;
+use crate::shapes::{ShapeRecords, refusal_of_read};
 
 /// The maximum number of states that one listing request returns.
 const PAGE_SIZE: usize = 1_000;
@@ -82,12 +85,12 @@ impl Store {
     }
 
     /// Returns the stored state of the entity with this key, or of the server with this name. A
-    /// state in an older format is migrated. If the state is in a newer format, this method tries
-    /// to decode it as an `S` anyway.
+    /// state in an older format is migrated. A state in a newer format is decoded as an `S`,
+    /// unless a later release has a migration between the two formats.
     ///
     /// # Errors
     /// Returns [`StoreError::Unavailable`] if the store does not answer, or [`StoreError::Codec`]
-    /// if the state can't be decoded as an `S`.
+    /// if there is such a migration, or if the state can't be decoded as an `S`.
     pub async fn read<S>(&self, key: impl Serialize) -> Result<Option<S>, StoreError>
     where
         S: GenServer + DeserializeOwned,
@@ -106,7 +109,13 @@ impl Store {
             })
         };
         let key = key.encoded(S::KEY_CODEC)?;
-        self.read_with(S::protocol(), key, decode).await
+        let format = const {
+            match S::STATE_CODEC {
+                Some(_) => Some(own_format::<S>()),
+                None => None,
+            }
+        };
+        self.read_with(S::protocol(), key, format, decode).await
     }
 
     /// Returns the [`Log`] of the entity with this key, or of the server with this name.
@@ -254,10 +263,25 @@ impl Store {
         &self.records.conflicts
     }
 
+    /// Compares a durable type with the recorded shapes of its protocol, and records it. Fails if
+    /// it would misread the stored states. A type that has passed on this node always passes.
+    pub async fn admit(&self, node: &LocalNode, server_type: ServerType) -> Result<(), ExitReason> {
+        self.shapes().admit(node, &server_type).await
+    }
+
+    pub(crate) fn shapes(&self) -> &Arc<ShapeRecords> {
+        &self.records.shapes
+    }
+
     /// Returns the scan for work that is due.
     #[must_use]
     pub fn scanner(&self) -> &Scanner {
         &self.records.scanner
+    }
+
+    /// Records that the entities with this protocol name have jobs.
+    pub fn add_job_owner(&self, protocol: &'static str) {
+        self.records.add_job_owner(protocol);
     }
 
     /// Returns what the queues of jobs on this node share.
@@ -312,7 +336,7 @@ impl Store {
         key: EncodedKey,
     ) -> Result<Option<T>, StoreError> {
         let decode = |_, data: &[u8]| decode_value(data).map_err(|error| cause_of(&error));
-        self.read_with(kind, key, decode).await
+        self.read_with(kind, key, None, decode).await
     }
 
     /// Returns a page of a [`Scan`].
@@ -337,10 +361,16 @@ impl Store {
     }
 
     async fn assemble(node: &LocalNode, leases: Leases) -> Result<Self, StoreError> {
-        let floor = read_row(leases.backend(), &Key::epoch_floor()).await?;
-        let origin = Origin::of(leases.backend().id(), Some(&floor));
+        let rows = BackendRows(Arc::clone(&leases.connection.backend));
+        let mut keys = shape_keys(&rows).await?;
+        keys.push(Key::epoch_floor());
+        let mut found = rows.read_existing(&keys).await?;
+        let floor = found.pop_if(|row| row.key == Key::epoch_floor());
+        let origin = Origin::of(leases.backend().id(), floor.as_ref());
         let conflicts = Conflicts::new(node, &leases).await?;
-        let records = Arc::new(Records::new(leases.clone(), conflicts.clone(), origin));
+        let shapes = ShapeRecords::new(leases.clone(), conflicts.clone(), found);
+        let records = Records::new(leases.clone(), conflicts.clone(), shapes, origin);
+        let records = Arc::new(records);
 
         let followers = Arc::clone(&records.followers);
         StoreServer {
@@ -356,10 +386,12 @@ impl Store {
         })
     }
 
+    /// `format` is that of a `T`, if it declares one.
     async fn read_with<T>(
         &self,
         kind: &str,
         key: EncodedKey,
+        format: Option<u32>,
         decode: fn(u32, &[u8]) -> Result<T, String>,
     ) -> Result<Option<T>, StoreError> {
         let row = read_row(self.backend(), &Key::new(kind, key)).await?;
@@ -367,7 +399,17 @@ impl Store {
             return Ok(None);
         };
 
-        match decode(row.format, &data) {
+        let refusal = match format {
+            Some(own) if own < row.format => {
+                Box::pin(refusal_of_read(self.shapes(), kind, own, row.format)).await?
+            }
+            Some(_) | None => None,
+        };
+        let decoded = match refusal {
+            Some(cause) => Err(cause),
+            None => decode(row.format, &data),
+        };
+        match decoded {
             Ok(state) => Ok(Some(state)),
             Err(cause) => {
                 let key = row.key.key;
@@ -406,6 +448,7 @@ impl Store {
             never = Box::pin(patrol(&lease, self.scanner())) => never,
             never = Box::pin(watch_notices(&lease, self.scanner())) => never,
             never = Box::pin(self.conflicts().keep(&lease)) => never,
+            never = Box::pin(self.shapes().keep(&lease)) => never,
         }
     }
 }

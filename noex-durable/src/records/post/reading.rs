@@ -10,6 +10,7 @@ use crate::backend::auxiliary::{Message, Receiver};
 use crate::backend::message_page::MessageRead;
 use crate::backend::{BackendError, RowLane, StoredTime};
 use crate::messages::{RewriteGuard, RewriteLimit, slot_of};
+use crate::records::birth::read_birth;
 
 impl PostShell<'_> {
     /// Reads the first page of an entity that a wake-up has started.
@@ -91,6 +92,12 @@ impl PostShell<'_> {
         if let Some(after) = after {
             read = read.after_lane(after);
         }
-        record.lease().reads.messages.ask(read)
+        let page = record.lease().reads.messages.ask(read);
+        let record = Weak::clone(&record.this);
+        async move {
+            let page = page.await?;
+            read_birth(&record, &page).await?;
+            Ok(page)
+        }
     }
 }

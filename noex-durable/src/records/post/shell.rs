@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use noex_core::mailbox::Info;
 use noex_core::{effects, task};
-use noex_gen_server::durable::{CastDigest, Destination, Prompted, WakeUp};
+use noex_gen_server::durable::{CastDigest, Destination, Prompted, WakeUp, has_if_exists};
 
 use super::aftermath::report_failure;
 use super::handler_watch::watch;
@@ -15,11 +15,13 @@ use super::state::Post;
 use crate::backend::auxiliary::{AuxiliaryRows, Message, MessageId, NextAttempt, Receiver};
 use crate::backend::message_page::LaneRead;
 use crate::backend::{Key, RowLane, StoredTime, Version, timer_id};
+use crate::jobs::report_dropped_result;
 use crate::messages::{
     MessageSource, Output, Task, after_crashes, after_failure, before_attempt, next_run,
     receiver_of, slot_of,
 };
 use crate::records::Record;
+use crate::records::birth::is_for_predecessor;
 use crate::records::collected::Added;
 
 /// The highest result of `cx.backlog`. Its cost grows with this.
@@ -102,7 +104,9 @@ impl PostShell<'_> {
         let row = match task {
             Some(Task::Run(row)) => row,
             Some(Task::Count(row)) => {
-                self.change_stored(row.id.clone(), Some(before_attempt(row, now)));
+                if !self.holds_back(&row) {
+                    self.change_stored(row.id.clone(), Some(before_attempt(row, now)));
+                }
                 return Prompted::Nothing;
             }
             Some(Task::Park(row)) => {
@@ -118,6 +122,17 @@ impl PostShell<'_> {
             drop(task::spawn_linked(&lease.node, record.pid(), handler_watch));
         }
 
+        if is_for_predecessor(record, &row) {
+            if !has_if_exists(&row.data) {
+                report_dropped_result(record.node(), record.key(), &row);
+            }
+            self.change_stored(row.id, None);
+            return Prompted::Nothing;
+        }
+
+        if self.holds_back(&row) {
+            return Prompted::Nothing;
+        }
         let next = match (next_run(&row, now), decode(&row.data)) {
             (Ok(next), Ok(())) => next,
             (_, Err(cause)) | (Err(cause), _) => {

@@ -42,6 +42,11 @@ pub(crate) fn start_queues(
     owner: &'static str,
     functions: &'static [JobFunction],
 ) {
+    // A host with jobs does not start without a store.
+    if let Ok(store) = Store::of(node) {
+        store.add_job_owner(owner);
+    }
+
     let mut places = SortedMap::new();
     let mut supervisors = SortedMap::<(String, bool), Vec<ChildSpec>>::new();
     for function in functions {
