@@ -32,7 +32,7 @@ pub struct Preserved {
 }
 
 /// Decodes a state as its type, and encodes it again.
-type Reload<'a> = &'a dyn Fn(&[u8]) -> Option<Bytes>;
+pub(super) type Reload<'a> = &'a dyn Fn(&[u8]) -> Option<Bytes>;
 
 /// Combines the `earlier` encoding of a state with that of the value that was `loaded` from it.
 #[must_use]

@@ -46,8 +46,8 @@ impl DroppedFields {
         for field in new {
             report!(
                 warn, node, EventKind::FieldDropped, server, %field,
-                "field dropped: a state has a field that this program does not load, and loses it \
-                 with its next change or move; if the field was renamed, keep its old name with \
+                "field dropped: a state has a field that this program does not load, and can lose \
+                 it with its next change or move; if the field was renamed, keep its old name with \
                  #[serde(rename)]"
             );
         }

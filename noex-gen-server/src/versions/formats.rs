@@ -16,6 +16,7 @@ pub(super) type Reload = fn(&[u8]) -> Result<Bytes, CallError>;
 type Decoded = Result<Box<dyn Storable>, CallError>;
 
 /// The methods that take a state must get one that `decode` has returned.
+#[derive(Debug)]
 pub(super) struct Formats {
     pub(super) own: u32,
     /// See [`decode`].
@@ -23,6 +24,7 @@ pub(super) struct Formats {
     migrations: Option<Migrations>,
 }
 
+#[derive(Debug)]
 struct Migrations {
     upgrade: fn(u32) -> Option<(u32, Reload)>,
     choose: fn(&dyn Storable, Bytes) -> EncodedState,

@@ -7,6 +7,7 @@ use noex_core::CallError;
 use noex_core::codec::{Preserved, Tree, preserve, with_field};
 use noex_core::process::Contained;
 
+use super::carrier::InexactRow;
 use super::encoding::{EncodedState, Storable, check_known, on_trial};
 use super::formats::Formats;
 use crate::GenServer;
@@ -23,12 +24,14 @@ pub struct Loaded<S: ?Sized> {
     /// What is stored for as long as the state does not change. It has all that was stored before,
     /// and the values that the program has made up for new fields.
     pub row: EncodedState,
-    /// The paths of the stored values that the next change of the state drops.
+    /// The paths of the stored values that the state lacks.
     pub dropped: Vec<String>,
     /// The state in its own format.
     pub own: Bytes,
     /// Whether `row` is what the state alone would be written as, except for the order in maps and sets.
     pub is_exact: bool,
+    /// Set if `row` is not exact, and has a format that this program writes.
+    pub inexact: Option<InexactRow>,
 }
 
 /// Decodes a stored state, and brings its row to the format that this program writes.
@@ -44,6 +47,7 @@ pub fn load<S: GenServer>(stored: &EncodedState) -> Result<Loaded<S>, CallError>
         dropped: loaded.dropped,
         own: loaded.own,
         is_exact: loaded.is_exact,
+        inexact: loaded.inexact,
     })
 }
 
@@ -55,7 +59,10 @@ pub fn load_erased<S: GenServer>(stored: &EncodedState) -> Result<Loaded<dyn Sto
     load_with(&const { Formats::of::<S>() }, stored)
 }
 
-fn load_with(formats: &Formats, stored: &EncodedState) -> Result<Loaded<dyn Storable>, CallError> {
+fn load_with(
+    formats: &'static Formats,
+    stored: &EncodedState,
+) -> Result<Loaded<dyn Storable>, CallError> {
     check_known(stored.format, formats.own)?;
     let state = Contained::new((formats.decode)(stored.format, &stored.data)?);
     let own = state.encode()?;
@@ -69,7 +76,7 @@ fn load_with(formats: &Formats, stored: &EncodedState) -> Result<Loaded<dyn Stor
         let preserved = within_type(formats, &stored.data, &written);
         if stored.format < format && preserved.dropped.is_empty() {
             // The new number must not label old names, because it says that an `alias` can go.
-            (written, Vec::new(), true)
+            (written.clone(), Vec::new(), true)
         } else {
             let data = preserved.data;
             (
@@ -84,12 +91,27 @@ fn load_with(formats: &Formats, stored: &EncodedState) -> Result<Loaded<dyn Stor
         (row, dropped, is_exact)
     };
 
+    let in_row_format = if is_exact {
+        None
+    } else if row.format == written.format {
+        Some(written.data)
+    } else if row.format == formats.own {
+        Some(own.clone())
+    } else {
+        None
+    };
+    let inexact = in_row_format.map(|loaded| InexactRow {
+        formats,
+        row: row.clone(),
+        loaded,
+    });
     Ok(Loaded {
         state: state.into_inner(),
         row,
         dropped,
         own,
         is_exact,
+        inexact,
     })
 }
 
@@ -101,7 +123,7 @@ fn within_type(formats: &Formats, stored: &Bytes, written: &EncodedState) -> Pre
 }
 
 /// Returns the row of a state that is `written` with another type than the one that has read it, and
-/// the paths that its next change drops.
+/// the paths of the values that it lacks.
 fn across_types(
     formats: &Formats,
     stored: &EncodedState,
@@ -149,7 +171,7 @@ fn across_types(
 }
 
 /// Decodes a state of a format that this program writes, and encodes it in this format again.
-fn reload(formats: &Formats, format: u32, data: &[u8]) -> Option<Bytes> {
+pub(super) fn reload(formats: &Formats, format: u32, data: &[u8]) -> Option<Bytes> {
     let again = on_trial(|| {
         let copy = (formats.decode)(format, data)?;
         formats.encode_as(&*copy, format)

@@ -5,3 +5,4 @@ mod dropped_arguments;
 pub(super) mod repair;
 pub(super) mod partners;
 pub(super) mod merge;
+pub(super) mod carried;

@@ -149,7 +149,7 @@ pub(in crate::codec) fn fits<'a>(earlier: &Tree<'a>, loaded: &Tree<'a>) -> bool 
     }
 }
 
-fn key_of<'a>(entry: &Entry<'a>) -> Cow<'a, [u8]> {
+pub(super) fn key_of<'a>(entry: &Entry<'a>) -> Cow<'a, [u8]> {
     let key = &entry.key;
     match key.shape {
         Shape::Leaf(_) => key.bytes.into(),
