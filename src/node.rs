@@ -16,7 +16,7 @@ use noex_core::log::Escaped;
 use noex_core::node::SetDefaultError;
 use noex_core::process::EnterGuard;
 use noex_core::stop_budget::{
-    self, HELD_TIMEOUT, NAMES_TIMEOUT, STOP_HOOK_RESERVE, StopMark, TREE_TIME_MIN,
+    self, HELD_TIMEOUT, NAMES_TIMEOUT, STOP_HOOK_RESERVE, StopMark, TREE_TIME, TREE_TIME_MIN,
 };
 use noex_core::{
     EventKind, ExitReason, LocalNode, NodeId, Share, effects, report, runtime, setting, task,
@@ -686,7 +686,8 @@ impl Node {
     /// [application](crate::run_application) stops next, and then the other servers, newest first.
     /// Each server handles its queued messages, and runs `terminate`.
     ///
-    /// The shutdown takes at most 20 s. A server is killed earlier if it makes no progress for 5 s.
+    /// The shutdown takes at most 20 s, or 24 s if other work has delayed an application's tree. A
+    /// server is killed earlier if it makes no progress for 5 s.
     ///
     /// If a call to a [`Global`](crate::Global) name is rejected during the shutdown, the call
     /// waits until another node takes over the name.
@@ -977,6 +978,11 @@ async fn until(node: &LocalNode, mark: StopMark, work: impl Future<Output = ()>)
 /// The application limits the time of its tree. This only keeps its hooks from using up that of the
 /// other servers.
 async fn stop_application(node: &LocalNode, application: &ServerRef<ApplicationServer>) {
+    let began = Instant::now();
+    let missing = TREE_TIME.saturating_sub(node.stop_time_left(StopMark::Trees));
+    let lend = |time| node.plan_stop(node.stop_budget().with_late_tree(time));
+    lend(missing);
+
     let stop = application.stop().reason(ExitReason::Shutdown);
     let overdue = until(node, StopMark::Servers, async {
         tokio::join!(node.until_stop_time(StopMark::Trees), sleep(TREE_TIME_MIN));
@@ -987,6 +993,8 @@ async fn stop_application(node: &LocalNode, application: &ServerRef<ApplicationS
         stopped = stop.timeout(Duration::MAX).into_future() => stopped,
         () = overdue => Err(crate::CallError::Timeout),
     };
+    // Servers that hang don't get what the tree has left.
+    lend(missing.min(began.elapsed()));
     if let Err(error) = stopped {
         report!(
             warn, node, EventKind::UncleanStop, node = %node.id(), %error,

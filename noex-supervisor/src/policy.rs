@@ -68,8 +68,8 @@ pub enum Shutdown {
     /// Asks the child to stop, and kills it after 5 s without progress. A child makes progress when
     /// it finishes a message from before the request, and while it waits for its own children.
     ///
-    /// A child on another node gets 5 s in total. During a program's shutdown, `NOEX_STOP_TIMEOUT`
-    /// extends the 5 s.
+    /// During a program's shutdown, `NOEX_STOP_TIMEOUT` extends the 5 s. A child on another node that
+    /// has lost its supervisor gets 5 s in total.
     #[default]
     WhileProgressing,
 }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use noex_core::node::{Ended, StopRule, StopWatch};
-use noex_core::stop_budget::TREE_TIME_MIN;
+use noex_core::stop_budget::{StopMark, TREE_TIME, TREE_TIME_MIN};
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, RouteError, Signal, Target, report};
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -24,7 +24,8 @@ pub(crate) async fn stop_child(node: &LocalNode, parent: Pid, child: Pid, shutdo
 /// Stops the root supervisor of an application. Only a node that stops limits its time.
 pub(crate) async fn stop_tree(node: &LocalNode, parent: Pid, root: Pid) {
     let watch = node.watch_stop(Some(parent), root, StopRule::Unlimited);
-    let watch = &mut watch.of_root(TREE_TIME_MIN);
+    let left = node.stop_time_left(StopMark::Trees);
+    let watch = &mut watch.of_root(left.clamp(TREE_TIME_MIN, TREE_TIME));
     let request = || ask_to_stop(node, parent, root);
     stop_watched(node, parent, watch, Shutdown::Unlimited, request).await;
 }

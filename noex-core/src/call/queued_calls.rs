@@ -17,10 +17,6 @@ use crate::{EventKind, report};
 /// How often a stopping node checks whether its calls have been answered.
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
-/// How long a stopping node waits for the next of its calls to end. A call with the default timeout
-/// has ended by then.
-const STALL_TIMEOUT: Duration = Duration::from_secs(5);
-
 thread_local! {
     /// Whether this thread is dropping the state of a server that has stopped.
     static IS_DROPPING_STATE: Cell<bool> = const { Cell::new(false) };
@@ -80,7 +76,8 @@ impl OpenCall {
 }
 
 impl LocalNode {
-    /// Waits until the calls that have outlived their senders are over, or none has ended for 5 s.
+    /// Waits until the calls that have outlived their senders are over, or none has ended for the
+    /// patience of the stop. A call with the default timeout has ended by then.
     ///
     /// # Cancel safety
     /// Dropping the future has no effect.
@@ -89,7 +86,7 @@ impl LocalNode {
         if let Some(calls) = self.extension::<QueuedCalls>() {
             // Only a new low is progress, so that new calls can't postpone a lifted deadline for ever.
             let mut fewest = calls.0.lock().count_open();
-            while calls.is_worth_waiting() {
+            while calls.is_worth_waiting(self.stop_budget().patience()) {
                 sleep(CHECK_INTERVAL).await;
                 let open = calls.0.lock().count_open();
                 if open < fewest {
@@ -107,10 +104,12 @@ impl LocalNode {
         let Some(calls) = self.extension::<QueuedCalls>() else {
             return;
         };
-        let _logged_below = timeout(limit, self.queued_calls_answered()).await;
+        let is_cut_off = timeout(limit, self.queued_calls_answered()).await.is_err();
 
         let count = calls.0.lock().count_open();
         if count > 0 {
+            // Calls that have stalled may only wait for an event.
+            self.count_overdue_kills(usize::from(is_cut_off));
             report!(
                 warn,
                 self,
@@ -136,12 +135,12 @@ struct Table {
 }
 
 impl QueuedCalls {
-    fn is_worth_waiting(&self) -> bool {
+    fn is_worth_waiting(&self, patience: Duration) -> bool {
         let mut table = self.0.lock();
         table.count_open() > 0
             && table
                 .changed_at
-                .is_some_and(|changed_at| changed_at.elapsed() < STALL_TIMEOUT)
+                .is_some_and(|changed_at| changed_at.elapsed() < patience)
     }
 }
 

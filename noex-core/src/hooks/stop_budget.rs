@@ -32,7 +32,10 @@ pub const ENTITY_BACKLOG_MAX: Duration = Duration::from_secs(10);
 /// How long the connected nodes have to confirm the handover of the names.
 pub const NAMES_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The least time for the supervision tree of the application.
+/// The time that jobs, entities and children leave for the supervision tree of the application.
+pub const TREE_TIME: Duration = Duration::from_secs(9);
+
+/// The least time for that tree, however late it is asked to stop.
 pub const TREE_TIME_MIN: Duration = Duration::from_secs(3);
 
 /// The time that the tree leaves for `Application::stop`.
@@ -69,7 +72,9 @@ pub const SECOND_SIGNAL_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StopMark {
-    /// Busy distributed children and the steps of jobs are interrupted.
+    /// The steps of jobs are interrupted, and mailboxes no longer delay the application's tree.
+    Steps,
+    /// Busy distributed children are interrupted.
     Interrupt,
     /// The node no longer waits for the handover.
     Handover,
@@ -94,6 +99,7 @@ pub enum StopMark {
 impl StopMark {
     const fn before_deadline(self) -> Duration {
         Duration::from_millis(match self {
+            Self::Steps => 10_000,
             Self::Interrupt => 9_700,
             Self::Handover | Self::Orphans => 9_000,
             Self::Backlogs => 8_000,
@@ -104,6 +110,14 @@ impl StopMark {
             Self::Leave => 200,
             Self::Deadline => 0,
         })
+    }
+
+    /// Returns `true` if this limits the jobs, entities and children of hosts, which stop concurrently.
+    pub(crate) const fn is_for_hosts(self) -> bool {
+        matches!(
+            self,
+            Self::Steps | Self::Interrupt | Self::Handover | Self::Entities
+        )
     }
 }
 
@@ -120,6 +134,8 @@ pub struct StopBudget {
     extra_time: Duration,
     /// How much of that `main` has used.
     used_by_main: Duration,
+    /// The lead time that the application's tree uses instead, if there is none for `main`.
+    lent_to_tree: Duration,
     is_lifted: bool,
 }
 
@@ -129,6 +145,7 @@ impl StopBudget {
         lead_time: Duration::ZERO,
         extra_time: Duration::ZERO,
         used_by_main: Duration::ZERO,
+        lent_to_tree: Duration::ZERO,
         is_lifted: false,
     };
 
@@ -152,7 +169,6 @@ impl StopBudget {
     #[must_use]
     pub const fn lifted(self) -> Self {
         Self {
-            lead_time: MAIN_TIMEOUT,
             is_lifted: true,
             ..self
         }
@@ -160,8 +176,9 @@ impl StopBudget {
 
     /// Returns the budget of a [lifted](Self::lifted) stop, once a signal has arrived.
     #[must_use]
-    pub const fn fixed(self) -> Self {
+    pub fn fixed(self) -> Self {
         Self {
+            lead_time: self.lead_time.max(MAIN_TIMEOUT),
             is_lifted: false,
             ..self
         }
@@ -178,6 +195,16 @@ impl StopBudget {
     pub fn after_jobs(self, time: Duration) -> Self {
         let lead_time = self.lead_time.max(time.saturating_sub(self.used_by_main));
         Self { lead_time, ..self }
+    }
+
+    /// Returns the budget if the application's tree needs this much more `time`. The deadline becomes
+    /// no later than after a signal.
+    #[must_use]
+    pub fn with_late_tree(self, time: Duration) -> Self {
+        Self {
+            lent_to_tree: time.min(MAIN_TIMEOUT),
+            ..self
+        }
     }
 
     /// Returns when the program no longer waits for `main`, which can use all of the extra time.
@@ -205,11 +232,14 @@ impl StopBudget {
     #[must_use]
     pub fn time_of(self, mark: StopMark) -> Duration {
         // A distributed child that hangs must leave some of the extra time to the local servers.
+        let share = (self.extra_time - self.used_by_main) / 4;
+        let lead_time = self.lead_time.max(self.lent_to_tree);
         let kept = match mark {
-            StopMark::Interrupt | StopMark::Handover => (self.extra_time - self.used_by_main) / 4,
+            StopMark::Steps => share + lead_time.min(MAIN_TIMEOUT),
+            StopMark::Interrupt | StopMark::Handover => share,
             _ => Duration::ZERO,
         };
-        self.lead_time + self.extra_time + STOP_TIME - mark.before_deadline() - kept
+        lead_time + self.extra_time + STOP_TIME - mark.before_deadline() - kept
     }
 }
 
@@ -284,6 +314,17 @@ mod tests {
         ] {
             assert_eq!(StopBudget::AFTER_SIGNAL.time_of(mark), millis(time));
             assert_eq!(StopBudget::DIRECT.time_of(mark), millis(time - 5_000));
+        }
+    }
+
+    #[test]
+    fn steps_leave_the_tree_its_time_within_the_deadline_of_a_signal() {
+        for budget in [StopBudget::AFTER_SIGNAL, StopBudget::DIRECT] {
+            let steps = budget.time_of(StopMark::Steps);
+            assert_eq!(steps, millis(9_000));
+            let latest = budget.with_late_tree(TREE_TIME);
+            assert!(latest.time_of(StopMark::Trees) >= steps + TREE_TIME);
+            assert_eq!(latest.time_of(StopMark::Deadline), millis(24_000));
         }
     }
 

@@ -165,11 +165,14 @@ impl LocalNode {
             }
             Signal::Stop { reason } => {
                 if let Some(process) = process {
+                    self.report_stop_to(from, &*process);
                     process.post(Info::Stop(reason));
                 }
             }
             Signal::Flood { payload, .. } if *to == Target::Node(self.creation()) => {
-                self.deliver_probe(from, &payload);
+                if !self.deliver_stop_report(&payload) {
+                    self.deliver_probe(from, &payload);
+                }
             }
             Signal::Flood { from, payload } => {
                 if self.handle_flood(from, to, &payload) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use noex_core::log::Escaped;
 use noex_core::mailbox::Info;
-use noex_core::stop_budget::{CHILD_BACKLOG_MAX, StopMark, child_backlog};
+use noex_core::stop_budget::{CHILD_BACKLOG_MAX, StopBudget, StopMark, child_backlog};
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, Signal, Target, report, task};
 use noex_durable::Urgency;
 use noex_gen_server::moving::{stop_request, wait_request};
@@ -33,7 +33,7 @@ const BACKLOG_DEFAULT: Duration = Duration::from_millis(2_500);
 /// has stopped wait for all others.
 const BACKLOG_NESTED: Duration = Duration::from_secs(1);
 
-/// The least time that a child has for its mailbox when its host ends, however late that is.
+/// The time that a child has for its mailbox when its host ends late, if the older servers can spare it.
 const BACKLOG_LATE: Duration = Duration::from_secs(2);
 
 /// The time that a child on the last host keeps for its last handler and for `terminate`.
@@ -147,8 +147,9 @@ impl Children {
         }
 
         let (next, nested_backlog) = if self.may_have_caretaker() {
-            let left = backlog_end(&self.node).duration_since(Instant::now());
-            (Next::Caretaker, Some(left.max(BACKLOG_LATE)))
+            let end = backlog_end(&self.node, StopMark::Interrupt);
+            let left = end.duration_since(Instant::now());
+            (Next::Caretaker, Some(left.max(late_backlog(&self.node))))
         } else {
             self.report_unstored_states();
             (Next::Nowhere, None)
@@ -236,15 +237,19 @@ impl Stopping {
             let reason = ExitReason::Shutdown;
             node.send(&Target::Process(*pid), Signal::Stop { reason })
         };
+        let mut has_lost_messages = false;
         let urge = async {
             self.until_backlog_is_over().await;
+            has_lost_messages = self.next == Next::Nowhere && self.has_messages();
             let request = self.request_with_state();
             node.post_urgent(*pid, request.unwrap_or(Info::Stop(ExitReason::Shutdown)));
             pending::<()>().await;
         };
         tokio::select! {
             biased;
-            () = stop_child_with(node, *host, *pid, self.own_limit(), request) => {}
+            () = stop_child_with(node, *host, *pid, self.own_limit(), request) => {
+                node.count_overdue_kills(usize::from(has_lost_messages));
+            }
             () = urge => {}
             () = self.until_out_of_time() => {
                 let overdue = Shutdown::After(Duration::ZERO);
@@ -286,19 +291,20 @@ impl Stopping {
     async fn until_backlog_is_over(&self) {
         let began = Instant::now();
         let backlog = match (self.next, self.shutdown) {
-            (Next::Nowhere, _) => return pending().await,
+            (Next::Nowhere, Shutdown::After(_)) => return pending().await,
+            (Next::Nowhere, _) if !self.is_node_stopping => return pending().await,
             (Next::Host, _) if self.is_movable => BACKLOG_MOVABLE,
             (_, Shutdown::After(limit)) => child_backlog(limit),
             (Next::Host, Shutdown::Unlimited) => CHILD_BACKLOG_MAX,
             (Next::Host, Shutdown::WhileProgressing | Shutdown::Kill) => BACKLOG_DEFAULT,
-            (Next::Caretaker, _) => BACKLOG_LATE,
+            (Next::Caretaker | Next::Nowhere, _) => late_backlog(&self.node),
         };
         sleep(backlog).await;
 
         // Without another host, the rest is lost if the whole cluster stops. The next host may also
         // have begun to stop since it was chosen.
         while self.is_node_stopping && !self.has_other_host() {
-            let mut end = backlog_end(&self.node);
+            let mut end = backlog_end(&self.node, self.mark());
             if let Shutdown::After(limit) = self.shutdown
                 && let Some(own_end) = began.checked_add(limit / 5 * 4)
             {
@@ -312,21 +318,38 @@ impl Stopping {
     }
 
     fn note_if_cut_short(&self) {
-        // One of the waiting messages is the request to stop.
-        let summary = self.node.process_summary(self.pid);
-        if summary.is_some_and(|summary| summary.mailbox.len > 1) {
+        if self.next != Next::Nowhere && self.has_messages() {
             kept_on(&self.node).note_cut_short();
         }
     }
 
-    /// Waits until the older servers need the rest of the node's time. During the handover, the
-    /// host kills its busy children instead.
+    fn has_messages(&self) -> bool {
+        // One of the waiting messages is the request to stop.
+        let summary = self.node.process_summary(self.pid);
+        summary.is_some_and(|summary| summary.mailbox.len > 1)
+    }
+
+    /// Waits until the other servers need the rest of the node's time. A child that takes its state
+    /// along has longer, and is killed by its host.
     async fn until_out_of_time(&self) {
-        if self.next == Next::Host || self.shutdown != Shutdown::WhileProgressing {
-            return pending().await;
+        let least = match self.next {
+            _ if self.shutdown != Shutdown::WhileProgressing => return pending().await,
+            Next::Host if self.is_movable || !self.is_node_stopping => return pending().await,
+            Next::Host => StopBudget::DIRECT.patience(),
+            Next::Caretaker | Next::Nowhere => {
+                late_share(&self.node, BACKLOG_LATE + LAST_HANDLER_TIME, 2)
+            }
+        };
+        sleep(least).await;
+        self.node.until_stop_time(self.mark()).await;
+    }
+
+    /// The application's tree waits for the handover, but stops before the hosts end.
+    const fn mark(&self) -> StopMark {
+        match self.next {
+            Next::Host => StopMark::Steps,
+            Next::Caretaker | Next::Nowhere => StopMark::Interrupt,
         }
-        sleep(BACKLOG_LATE + LAST_HANDLER_TIME).await;
-        self.node.until_stop_time(StopMark::Interrupt).await;
     }
 
     fn has_other_host(&self) -> bool {
@@ -335,9 +358,21 @@ impl Stopping {
 }
 
 /// Returns until when the children on the last host can work off their mailboxes, as of now.
-fn backlog_end(node: &LocalNode) -> Instant {
-    match node.stop_time(StopMark::Interrupt) {
+fn backlog_end(node: &LocalNode, mark: StopMark) -> Instant {
+    match node.stop_time(mark) {
         Some(time) => time - LAST_HANDLER_TIME,
         None => Instant::now(),
+    }
+}
+
+fn late_backlog(node: &LocalNode) -> Duration {
+    late_share(node, BACKLOG_LATE, 4)
+}
+
+/// Returns `time`, but at most one of so many `parts` of the time that is left for all servers.
+fn late_share(node: &LocalNode, time: Duration, parts: u32) -> Duration {
+    match node.stop_time(StopMark::Servers) {
+        Some(end) => time.min(end.duration_since(Instant::now()) / parts),
+        None => time,
     }
 }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::sorted::SortedMap;
-use noex_core::stop_budget::{StopMark, TURN_MAX, turns_timeout};
+use noex_core::stop_budget::{
+    JOB_GRACE_TIME, JOB_INTERRUPT_TIME, StopMark, TURN_MAX, turns_timeout,
+};
 use noex_core::{CallError, LocalNode, report};
 use noex_durable::{Residences, attempts_ended};
 use noex_gen_server::GenServer;
@@ -53,10 +55,26 @@ pub async fn hand_over_by(node: &LocalNode) -> bool {
 }
 
 /// Waits for the work that the handover has left on `node`: the running steps of jobs, and the
-/// mailboxes of the entities and children that no other host has taken. The caller limits the time.
+/// mailboxes of the entities and children that no other host has taken. The caller limits the time for
+/// the store.
 #[doc(hidden)]
 pub async fn wait_for_steps(node: &LocalNode) {
-    tokio::join!(attempts_ended(node), wait_for_backlogs(node));
+    // An attempt that blocks its thread outlasts its interruption.
+    let grace_time = sleep(JOB_GRACE_TIME);
+    let interrupted = async {
+        tokio::join!(grace_time, node.until_stop_time(StopMark::Steps));
+        sleep(JOB_INTERRUPT_TIME).await;
+    };
+    tokio::select! {
+        biased;
+        () = wait_for_backlogs(node) => {}
+        () = node.until_stop_time(StopMark::Steps) => {}
+    }
+    tokio::select! {
+        biased;
+        () = attempts_ended(node) => {}
+        () = interrupted => {}
+    }
     wait_for_residences(node).await;
 }
 

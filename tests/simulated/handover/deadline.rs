@@ -1,16 +1,17 @@
 //! The deadline of a stop: entities and children are only interrupted when it requires that.
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use noex::prelude::*;
-use noex::supervisor::Shutdown;
+use noex::supervisor::{ApplicationServer, Shutdown};
 use noex_core::stop_budget::StopBudget;
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::{ALL_KINDS, CALLER, Cluster, KEYS, for_kinds};
 use crate::counter::{ADD, Movable, Then, Work};
 use crate::history::Kind;
-use crate::world::{millis, secs, world};
+use crate::world::{millis, next_id, secs, world};
 
 const SLOW: Work = ADD.taking(millis(100));
 
@@ -140,10 +141,31 @@ fn contract_c101_a_hung_server_is_killed_and_reported_even_without_a_deadline() 
             }
             let began = Instant::now();
             assert_eq!(stop(&cluster, "a", StopBudget::DIRECT.lifted()).await, 1);
-            // The end of the host is progress, so the deadline counts once more from then.
-            assert!(began.elapsed() < 2 * secs(20), "{:?}", began.elapsed());
+            assert!(began.elapsed() < secs(16), "{:?}", began.elapsed());
         });
     }
+}
+
+#[test]
+fn contract_c101_hung_servers_of_several_hosts_share_their_time_without_a_deadline() {
+    for_kinds(&[Kind::Plain], async |kind| {
+        let cluster = only_hosts(kind, &["a"]).await;
+        let hang = async {
+            Kind::Child.host().await;
+            Kind::Movable.host().await;
+            sleep(secs(1)).await;
+            for kind in [Kind::Plain, Kind::Child, Kind::Movable] {
+                for _ in 0..2 {
+                    kind.of(0).cast(next_id(), ADD.then(Then::Hang));
+                }
+            }
+        };
+        cluster.net.run_on("a", Box::pin(hang)).await;
+        sleep(millis(50)).await;
+        let began = Instant::now();
+        assert_eq!(stop(&cluster, "a", StopBudget::DIRECT.lifted()).await, 3);
+        assert!(began.elapsed() < secs(16), "{:?}", began.elapsed());
+    });
 }
 
 #[test]
@@ -202,6 +224,115 @@ fn contract_c101_the_own_timeout_of_a_child_is_a_hard_limit() {
             let budget = StopBudget::DIRECT.with_extra_time(secs(120));
             assert_eq!(stop(&cluster, "a", budget).await, 1);
             assert!(began.elapsed() < LIMIT + secs(1), "{:?}", began.elapsed());
+        });
+    }
+}
+
+thread_local! {
+    /// How many `Flusher`s have finished their `terminate`.
+    static FLUSHED: Cell<usize> = const { Cell::new(0) };
+}
+
+/// Has the time that its `terminate` takes.
+struct Flusher(Duration);
+
+#[noex::server]
+impl Flusher {
+    const fn init(time: Duration) -> Self {
+        Self(time)
+    }
+
+    #[cast]
+    async fn work(&self, time: Duration) {
+        sleep(time).await;
+    }
+
+    #[terminate]
+    async fn flush(&self) {
+        sleep(self.0).await;
+        FLUSHED.set(FLUSHED.get() + 1);
+    }
+}
+
+async fn start_application() {
+    FLUSHED.set(0);
+    let child = ChildSpec::new("flusher", || Flusher::start(secs(6)));
+    let root = Supervisor::builder().child(child.shutdown(Shutdown::After(secs(8))));
+    ApplicationServer::start(root).await.unwrap();
+}
+
+/// Starts a host with one child that can't move its state.
+async fn start_host(name: &str) {
+    let child = ChildSpec::new("one", || Flusher::start(millis(10)));
+    let host = DistributedSupervisor::builder(name).child(child);
+    host.start().await.unwrap();
+    let child = Global(format!("{name}/one"));
+    child.wait_for_holder().await.unwrap();
+}
+
+fn give_work(host: &str, time: Duration) {
+    Flusher::at(Global(format!("{host}/one")))
+        .work(time)
+        .unwrap();
+}
+
+#[test]
+fn contract_c101_a_busy_last_host_leaves_the_application_its_time() {
+    for budget in [StopBudget::AFTER_SIGNAL, StopBudget::DIRECT] {
+        for work in [ADD.taking(secs(1)), ADD.then(Then::Hang)] {
+            for_kinds(&[Kind::Plain, Kind::Child], async |kind| {
+                let cluster = only_hosts(kind, &["a"]).await;
+                cluster.net.run_on("a", start_application()).await;
+                cluster.cast("a", &[0; 60], work);
+                sleep(millis(50)).await;
+                stop(&cluster, "a", budget).await;
+                assert_eq!(FLUSHED.get(), 1);
+            });
+        }
+    }
+}
+
+#[test]
+fn contract_c101_a_hung_child_that_moves_leaves_the_application_its_time() {
+    for budget in [StopBudget::AFTER_SIGNAL, StopBudget::DIRECT] {
+        for_kinds(&[Kind::Child], async |kind| {
+            let cluster = Cluster::empty(kind, 1).await;
+            for node in ["a", "b"] {
+                cluster.join(node).await;
+                cluster.net.run_on(node, start_host("host")).await;
+            }
+            let hang = async {
+                start_application().await;
+                give_work("host", secs(600));
+            };
+            cluster.net.run_on("a", hang).await;
+            sleep(millis(50)).await;
+            assert_eq!(stop(&cluster, "a", budget).await, 1);
+            assert_eq!(FLUSHED.get(), 1);
+        });
+    }
+}
+
+#[test]
+fn contract_c101_on_a_single_node_children_with_endless_backlogs_run_terminate() {
+    const HOSTS: [&str; 5] = ["1", "2", "3", "4", "5"];
+    for budget in [StopBudget::AFTER_SIGNAL, StopBudget::DIRECT] {
+        for_kinds(&[Kind::Child], async |kind| {
+            let cluster = Cluster::empty(kind, 1).await;
+            cluster.join("a").await;
+            let start = async {
+                FLUSHED.set(0);
+                Flusher::start(secs(1)).await.unwrap();
+                for host in HOSTS {
+                    start_host(host).await;
+                }
+                for host in HOSTS {
+                    (0..400).for_each(|_| give_work(host, millis(100)));
+                }
+            };
+            cluster.net.run_on("a", start).await;
+            assert_eq!(stop(&cluster, "a", budget).await, 5);
+            assert_eq!(FLUSHED.get(), HOSTS.len() + 1);
         });
     }
 }

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use noex::job::JobId;
+use noex::prelude::*;
+use noex::supervisor::{ApplicationServer, Shutdown};
 use noex::testing::TestCluster;
 use noex_core::EventKind;
 use noex_core::stop_budget::StopBudget;
@@ -101,13 +103,54 @@ async fn contract_c101_a_long_step_finishes_with_more_time() {
 #[tokio::test(start_paused = true)]
 async fn contract_c101_a_hung_job_is_interrupted_even_without_a_deadline() {
     let direct = StopBudget::DIRECT;
-    for (budget, limit) in [(direct, secs(11)), (direct.lifted(), secs(15))] {
+    for budget in [direct, direct.lifted()] {
         let net = laboratory(0, &["b"]).await;
         let id = submit(&net, Plain, vec![Act::HangUntil(1)]).await;
         until(|| attempts(id).len() == 1).await;
         let time = stop(&net, budget).await;
-        assert!(time < limit, "{time:?}");
+        assert!(time < secs(11), "{time:?}");
         add_host(&net, "c").await;
         assert_eq!(final_results(&net).await, [done(id)]);
+    }
+}
+
+/// A server of the application, with a `terminate` of 6 s.
+struct Flusher;
+
+#[noex::server]
+impl Flusher {
+    const fn init() -> Self {
+        Self
+    }
+
+    #[terminate]
+    async fn flush(&self) {
+        sleep(secs(6)).await;
+    }
+}
+
+async fn start_application() {
+    let child = ChildSpec::new("flusher", || Flusher::start(()));
+    let root = Supervisor::builder().child(child.shutdown(Shutdown::After(secs(8))));
+    ApplicationServer::start(root).await.unwrap();
+}
+
+const BUDGETS: [StopBudget; 3] = [
+    StopBudget::AFTER_SIGNAL,
+    StopBudget::DIRECT,
+    StopBudget::DIRECT.lifted(),
+];
+
+#[tokio::test(start_paused = true)]
+async fn contract_c101_a_long_step_leaves_the_application_its_time() {
+    for budget in BUDGETS {
+        for (step, interrupted) in [(8, 0), (60, 1)] {
+            let net = laboratory(0, &["b"]).await;
+            net.run_on("b", start_application()).await;
+            begin_job(&net, secs(step)).await;
+            let time = stop(&net, budget).await;
+            assert!(time > secs(13), "{time:?}");
+            assert_eq!(world(|world| world.cut.len()), interrupted);
+        }
     }
 }

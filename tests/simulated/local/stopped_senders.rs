@@ -286,6 +286,32 @@ async fn contract_c101_a_stopping_node_waits_for_a_hundred_queued_calls_that_mak
 }
 
 #[tokio::test(start_paused = true)]
+async fn contract_c101_queued_calls_get_the_extra_time_and_fail_a_stop_that_cuts_them_off() {
+    // The calls finish, are cut off by the deadline, and have stalled.
+    for (pause, extra, handled, kills) in [(8, 120, true, 0), (4, 0, false, 1), (8, 0, false, 0)] {
+        let net = cluster(2).await;
+        let journal = net.run_on("b", Journal::start(0)).await.unwrap();
+        let send = async {
+            let mut calls = Vec::new();
+            for number in 0..10 {
+                journal.pause(pause * SECOND).unwrap();
+                calls.push(journal.write(number).timeout(Duration::MAX).enqueue());
+            }
+            keeper(calls).await;
+        };
+        net.run_on("a", send).await;
+        let local = net.node("a").local().clone();
+        local.plan_stop(noex_core::stop_budget::StopBudget::DIRECT.with_extra_time(extra * SECOND));
+        net.stop("a").await;
+
+        assert_eq!(local.overdue_kills(), kills, "{pause} {extra}");
+        let take = journal.take().timeout(Duration::MAX);
+        let numbers = net.run_on("b", take).await.unwrap();
+        assert_eq!(numbers.len() == 10, handled, "{pause} {extra}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_calls_of_a_lost_node_are_skipped() {
     let net = cluster(2).await;
     let journal = net.run_on("b", Journal::start(0)).await.unwrap();

@@ -7,6 +7,8 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
+use super::hung_servers::HungServers;
+use super::remote_stops::RemoteStop;
 use super::standstill::Standstill;
 use crate::id::Pid;
 use crate::node::LocalNode;
@@ -25,6 +27,9 @@ pub(super) struct State {
     is_planned: bool,
     /// From when the budget counts. `None` until the node stops.
     origin: Option<Instant>,
+    /// The same for the marks of hosts. Other servers only pause this clock of a lifted stop while they
+    /// work, or else the end of each server would give a hung entity all of its time again.
+    hosts_origin: Option<Instant>,
     /// The serial number of the newest process when the node began to stop.
     pub(super) last_serial: Option<u64>,
     pub(super) last_progress: Option<Instant>,
@@ -32,19 +37,38 @@ pub(super) struct State {
     pub(super) waiters: SortedMap<Pid, usize>,
     /// The children that have reported progress since their watch has last looked.
     pub(super) reports: SortedSet<Pid>,
+    pub(super) remote_stops: SortedMap<Pid, RemoteStop>,
     pub(super) standstill: Standstill,
+    /// By the topmost process of their tree.
+    pub(super) hung: SortedMap<Pid, HungServers>,
 }
 
 impl State {
     pub(super) fn time_of(&self, mark: StopMark) -> Option<Instant> {
-        Some(self.origin? + self.budget.time_of(mark))
+        let origin = if mark.is_for_hosts() {
+            self.hosts_origin
+        } else {
+            self.origin
+        };
+        Some(origin? + self.budget.time_of(mark))
     }
 
-    pub(super) fn note_progress(&mut self, now: Instant) {
+    /// Records that a server has got further, with work that began at the time `since`.
+    pub(super) fn note_progress(&mut self, since: Instant, now: Instant) {
+        let worked = now - self.last_progress.map_or(since, |last| last.max(since));
         self.last_progress = Some(now);
-        if self.budget.is_lifted() && self.origin.is_some() {
+        if self.budget.is_lifted()
+            && let Some(hosts_origin) = self.hosts_origin
+        {
             self.origin = self.origin.max(Some(now));
+            self.hosts_origin = Some(now.min(hosts_origin + worked));
         }
+    }
+
+    /// Lets all marks of a lifted stop count from `now`.
+    fn restart(&mut self, now: Instant) {
+        self.note_progress(now, now);
+        self.hosts_origin = self.origin;
     }
 }
 
@@ -82,6 +106,7 @@ impl LocalNode {
         let clock = self.stop_clock();
         let mut state = clock.state.lock();
         state.origin = Some(asked);
+        state.hosts_origin = Some(asked);
         state.last_serial = Some(self.last_serial());
         drop(state);
         clock.begun.notify_waiters();
@@ -92,14 +117,14 @@ impl LocalNode {
     pub fn fix_stop_deadline(&self) {
         let clock = self.stop_clock();
         let mut state = clock.state.lock();
-        state.note_progress(Instant::now());
+        state.restart(Instant::now());
         state.budget = state.budget.fixed();
     }
 
     /// Records that work from before the stop has finished. This postpones a lifted deadline.
     #[doc(hidden)]
     pub fn note_stop_progress(&self) {
-        self.stop_clock().state.lock().note_progress(Instant::now());
+        self.stop_clock().state.lock().restart(Instant::now());
     }
 
     /// Records the progress of a stopping child that has taken its messages out of its mailbox.

@@ -4,6 +4,8 @@ mod clock;
 pub(super) mod watch;
 mod progress;
 mod standstill;
+mod hung_servers;
+mod remote_stops;
 mod entity_progress;
 mod overdue_kills;
 mod sequence;

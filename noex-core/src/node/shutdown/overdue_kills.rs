@@ -12,13 +12,22 @@ impl LocalNode {
     /// it, or a server below it, has queued messages, a `terminate`, or a state to move or store.
     #[doc(hidden)]
     pub fn count_overdue_kill(&self, pid: Pid) {
-        // Nothing is known about a process of another node.
-        let is_remote = pid.creation() != self.creation();
-        let below = self.linked_descendants(pid);
-        let mut tree = self.process(pid).into_iter().chain(below);
-        if is_remote || tree.any(|process| has_work(&*process)) {
+        if self.would_kill_lose_work(pid) {
             self.count_overdue_kills(1);
         }
+    }
+
+    pub(super) fn would_kill_lose_work(&self, pid: Pid) -> bool {
+        if pid.creation() != self.creation() {
+            // Without a report from its node, it may have work.
+            let clock = self.stop_clock();
+            let state = clock.state.lock();
+            let stop = state.remote_stops.get(&pid);
+            return stop.is_none_or(|stop| !stop.has_nothing_to_lose);
+        }
+        let below = self.linked_descendants(pid);
+        let mut tree = self.process(pid).into_iter().chain(below);
+        tree.any(|process| has_work(&*process))
     }
 
     /// Records that a time limit has cost this many servers their messages or their state.

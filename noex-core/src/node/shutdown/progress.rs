@@ -42,6 +42,11 @@ impl Progress {
     pub(super) const fn left(self) -> u64 {
         self.last.saturating_sub(self.taken)
     }
+
+    /// Returns `true` once the request to stop was seen to be taken.
+    pub(super) const fn is_terminating(self) -> bool {
+        self.taken > self.last
+    }
 }
 
 #[cfg(test)]

@@ -10,7 +10,9 @@ use super::clock::{State, StopClock};
 use super::hang_watch::LOOK_INTERVAL;
 use super::orphans::is_server;
 use super::progress::{Counts, Progress};
+use super::remote_stops::{RemoteStop, StopActivity};
 use super::standstill::CENSUS_DELAY;
+use super::stop_order::ServerType;
 use crate::call::deadline_after;
 use crate::exit::ExitReason;
 use crate::id::Pid;
@@ -18,7 +20,7 @@ use crate::mailbox::Info;
 use crate::node::{Ended, LocalNode};
 use crate::process::AnyProcess;
 use crate::sorted::SortedMap;
-use crate::stop_budget::StopMark;
+use crate::stop_budget::{StopBudget, StopMark};
 use crate::{EventKind, report};
 
 /// The crate of the servers that host entities and distributed children. They limit their own stops.
@@ -62,6 +64,8 @@ pub struct StopWatch {
     since: Instant,
     /// When it is out of time, because it hangs beside another server.
     shared_end: Option<Instant>,
+    /// The time for its `terminate`, if other servers of its tree have hung.
+    terminate_timeout: Option<Duration>,
     /// The linked children that it may be waiting for.
     children: SortedMap<Pid, Progress>,
     /// For a process that the node waits for: the least time that the node gives it.
@@ -87,6 +91,9 @@ impl LocalNode {
         let mut state = clock.state.lock();
         if let Some(waiter) = waiter {
             *state.waiters.entry(waiter).or_default() += 1;
+            if pid.creation() != self.creation() {
+                state.remote_stops.insert(pid, RemoteStop::default());
+            }
         }
         let patience = state.budget.patience();
         let standstill = &state.standstill;
@@ -108,6 +115,7 @@ impl LocalNode {
             shared_end: shared_end
                 .filter(|_| counts.is_handling)
                 .map(Instant::from_std),
+            terminate_timeout: None,
             children: SortedMap::new(),
             root_time: None,
             patience: None,
@@ -207,6 +215,7 @@ impl StopWatch {
             ..Counts::default()
         });
         self.is_hurried = false;
+        self.terminate_timeout = None;
         self.note_progress(Instant::now());
     }
 
@@ -256,6 +265,22 @@ impl StopWatch {
         }
     }
 
+    /// Waits until `time`, and returns what the process has done since the last call, unless it has ended.
+    pub(super) async fn activity_at(&mut self, time: Instant) -> Option<StopActivity> {
+        if self.ends_by(time).await {
+            return None;
+        }
+        let process = self.node.process(self.pid)?;
+        let has_advanced = self.progress.advance(process.mailbox().watch_progress());
+        Some(if has_advanced || self.have_children_advanced() {
+            StopActivity::Working
+        } else if self.waits_for_children(&*process) {
+            StopActivity::Waiting
+        } else {
+            StopActivity::Stalled
+        })
+    }
+
     /// Most processes end before this time, and are never looked at.
     fn first_look(&self) -> Instant {
         let soon = Instant::now() + LATE_BACKLOG_MIN;
@@ -265,62 +290,116 @@ impl StopWatch {
 
     async fn ends_by(&mut self, time: Instant) -> bool {
         if let Some(ended) = &mut self.ended {
-            if timeout_at(time, ended).await.is_err() {
+            let Ok(reason) = timeout_at(time, ended).await else {
                 return false;
-            }
+            };
             self.ended = None;
-            self.note_progress(Instant::now());
+            let now = Instant::now();
+            if reason == ExitReason::Killed {
+                // The time until a kill was no work.
+                self.since = now;
+            }
+            self.note_progress(now);
         }
         true
     }
 
     fn note_progress(&mut self, now: Instant) {
+        if self.is_part_of_stop {
+            self.clock.state.lock().note_progress(self.since, now);
+        }
         self.since = now;
         self.shared_end = None;
-        if self.is_part_of_stop {
-            self.clock.state.lock().note_progress(now);
-        }
     }
 
     /// Returns when to look again, or `None` if the process is out of time.
     pub(super) fn look(&mut self, now: Instant) -> Option<Instant> {
+        let mut server = None;
         if let Some(process) = self.node.process(self.pid) {
+            server = process.origin().process_type().server_type();
             self.look_at_work(&*process, now);
             self.hurry_if_late(&*process, now);
+            self.limit_terminate(server);
         }
         if self.rule == StopRule::Progress && now - self.since >= CENSUS_DELAY {
             self.take_census(now);
         }
 
         let mut state = self.clock.state.lock();
+        let remote = state.remote_stops.get_mut(&self.pid);
+        let is_remote = remote.is_some();
+        let has_waited = remote.is_some_and(|stop| std::mem::take(&mut stop.has_waited));
         if state.reports.remove(&self.pid) {
-            // Such a process can't skip its messages, so it is killed instead.
+            // Such a process can't skip its messages, so it is killed instead. A remote child first
+            // gets as much time as one that doesn't report.
             let is_late = self.hurry_time(&state).is_some_and(|time| time <= now);
-            if is_late && self.rule == StopRule::Progress {
+            let is_spared = is_remote && now - self.asked < StopBudget::DIRECT.patience();
+            if is_late && !is_spared && self.rule == StopRule::Progress {
                 return None;
             }
-            self.since = now;
             if self.is_part_of_stop {
-                state.note_progress(now);
+                state.note_progress(self.since, now);
             }
+            self.since = now;
+        } else if has_waited {
+            self.since = now;
         }
         if self.is_part_of_stop
             && matches!(self.rule, StopRule::Within(limit) if limit < Duration::MAX)
         {
             // The program has granted this time, so a lifted deadline must not take it away.
-            state.note_progress(now);
+            state.note_progress(self.asked, now);
         }
+        let end = self.end(&state);
+        drop(state);
+
         let next = now + LOOK_INTERVAL;
-        match self.end(&state) {
+        match end {
             Some(end) if end <= now => {
-                if self.shared_end.is_none() {
-                    state.standstill.note_hang(now.into_std());
-                }
+                self.note_hang(server, now);
                 None
             }
             Some(end) => Some(end.min(next)),
             None => Some(next),
         }
+    }
+
+    fn note_hang(&self, server: ServerType, now: Instant) {
+        let top = self.top();
+        let mut state = self.clock.state.lock();
+        if self.shared_end.is_none() {
+            state.standstill.note_hang(now.into_std());
+        }
+        let is_node_stopping = state.time_of(StopMark::Trees).is_some();
+        if is_node_stopping && self.is_part_of_stop && self.rule == StopRule::Progress {
+            let hung = state.hung.entry(top).or_default();
+            hung.record(server, self.since.into_std(), now.into_std());
+            // Its tree is not stalled, and continues with the older servers.
+            state.note_progress(now, now);
+        }
+    }
+
+    fn limit_terminate(&mut self, server: ServerType) {
+        if self.terminate_timeout.is_some() || !self.progress.is_terminating() {
+            return;
+        }
+        let top = self.top();
+        let state = self.clock.state.lock();
+        if let Some(hung) = state.hung.get(&top)
+            && let Some(end) = state.time_of(StopMark::Trees)
+        {
+            let left = end.duration_since(self.since);
+            let patience = state.budget.patience();
+            self.terminate_timeout = Some(hung.terminate_timeout(server, patience, left));
+        }
+    }
+
+    /// Returns the topmost process of the tree on this node.
+    fn top(&self) -> Pid {
+        let first = self.waiter.unwrap_or(self.pid);
+        let line = std::iter::successors(Some(first), |pid| self.node.parent_of(*pid));
+        let alive = line.take_while(|pid| self.node.is_alive(*pid));
+        alive.last().unwrap_or(first)
     }
 
     fn look_at_work(&mut self, process: &dyn AnyProcess, now: Instant) {
@@ -411,8 +490,9 @@ impl StopWatch {
     /// Returns when the process is out of time, unless it makes progress before.
     fn end(&self, state: &State) -> Option<Instant> {
         let patience = self.patience.unwrap_or_else(|| state.budget.patience());
+        let limit = self.terminate_timeout.unwrap_or(patience);
         let by_rule = match self.rule {
-            StopRule::Progress => self.shared_end.or_else(|| self.since.checked_add(patience)),
+            StopRule::Progress => self.shared_end.or_else(|| self.since.checked_add(limit)),
             StopRule::Within(limit) => self.asked.checked_add(limit),
             StopRule::Unlimited => None,
         };
@@ -440,6 +520,7 @@ impl Drop for StopWatch {
         };
         let mut state = self.clock.state.lock();
         state.reports.remove(&self.pid);
+        state.remote_stops.remove(&self.pid);
         let waiters = &mut state.waiters;
         match waiters.get_mut(&waiter) {
             Some(count) if *count > 1 => *count -= 1,

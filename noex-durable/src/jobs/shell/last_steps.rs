@@ -41,7 +41,7 @@ pub async fn attempts_ended(node: &LocalNode) {
 /// node stops, that is when its deadline requires it, so the result can move to a later time.
 pub(super) fn interrupt_time(node: &LocalNode, since: Instant) -> Instant {
     let earliest = since + JOB_GRACE_TIME;
-    match node.stop_time(StopMark::Interrupt) {
+    match node.stop_time(StopMark::Steps) {
         Some(time) => time.max(earliest),
         None => earliest,
     }

@@ -173,6 +173,58 @@ async fn contract_c101_servers_that_hang_share_their_time() {
     }
 }
 
+/// A server of another type than `Member`, with a `terminate` of 1.5 s.
+struct Writer(Journal);
+
+#[noex::server]
+impl Writer {
+    const fn init(journal: Journal) -> Self {
+        Self(journal)
+    }
+
+    #[terminate]
+    async fn flush(&self) {
+        sleep(MILLISECOND * 1_500).await;
+        self.0.write("writer", Event::Terminated);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c101_servers_that_hang_in_terminate_leave_time_for_older_siblings() {
+    for budget in [StopBudget::DIRECT, StopBudget::DIRECT.lifted()] {
+        let node = Node::start_local().await;
+        let journal = Journal::default();
+        let own = journal.clone();
+        let mut specs = vec![
+            ChildSpec::new("writer", move || Writer::start(own.clone())),
+            spec(&Plan::new("older"), &journal),
+        ];
+        for name in ["1", "2", "3", "4", "5", "6"] {
+            specs.push(spec(&Plan::new(name).stops_in(FOREVER), &journal));
+        }
+        Supervisor::builder().children(specs).start().await.unwrap();
+
+        assert_eq!(stop(&node, budget).await, 11);
+        assert_eq!(journal.names(Event::Terminated), ["older", "writer"]);
+        assert_eq!(node.local().overdue_kills(), 6);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c101_a_slow_terminate_finishes_after_other_slow_ones_or_a_hung_one() {
+    let slow = |name| Plan::new(name).stops_in(SECOND * 4);
+    for place in SEQUENTIAL {
+        for (newest, finished) in [(SECOND * 4, 3), (FOREVER, 2)] {
+            let plans = [slow("1"), slow("2"), Plan::new("3").stops_in(newest)];
+            let (node, journal) = start(place, &plans).await;
+            stop(&node, StopBudget::DIRECT.lifted()).await;
+            let names = journal.names(Event::Terminated);
+            let count = names.iter().filter(|name| *name != "parent").count();
+            assert_eq!(count, finished, "{place:?}");
+        }
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn contract_c101_the_children_of_a_supervisor_share_their_time_without_a_shutdown() {
     let _node = Node::start_local().await;

@@ -6,6 +6,7 @@ mod nodes;
 mod losses;
 mod bad_starts;
 mod plain_links;
+mod stopping;
 mod orphans;
 mod deadlocks;
 mod schedules;
