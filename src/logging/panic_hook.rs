@@ -5,7 +5,7 @@ use std::env;
 use std::panic::{PanicHookInfo, set_hook, take_hook};
 
 use noex_core::log::has_subscriber_panicked;
-use noex_core::process::{current_key, note_panic};
+use noex_core::process::{current_key, is_panic_quiet, note_panic};
 use noex_core::{LocalNode, Panic, current_pid, report};
 use tracing::Level;
 
@@ -22,6 +22,9 @@ pub(super) const TARGET: &str = "noex::panic";
 pub fn log_panics() {
     let previous = take_hook();
     set_hook(Box::new(move |info| {
+        if is_panic_quiet() {
+            return;
+        }
         note_panic(info);
         if has_subscriber_panicked() {
             // The event is still counted, but does not reach the subscriber.

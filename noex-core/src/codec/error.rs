@@ -28,11 +28,37 @@ struct Details {
     /// The start of the innermost value that has failed.
     position: Option<Position>,
     culprit: Option<Culprit>,
-    is_missing_field: bool,
+    clue: Option<Clue>,
     /// Whether a type has written the cause, which can therefore quote the value.
     may_quote: bool,
     /// The starts of the maps that contain the failed value and have data as their keys.
     maps: Vec<Position>,
+}
+
+/// What an error reveals about the type that was decoded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Clue {
+    /// The bytes have ended where the type has asked for this.
+    Request(Request),
+    MissingField(&'static str),
+    DuplicateField(&'static str),
+}
+
+/// The kind of value that a type asks the decoder for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Request {
+    Bool,
+    Integer,
+    WideInteger,
+    Float,
+    Text,
+    Bytes,
+    List,
+    Map,
+    Tuple(usize),
+    Struct(&'static [&'static str]),
+    Enum(&'static [&'static str]),
+    Other,
 }
 
 /// The value that a type has rejected. It finds the field within a buffer of serde, for which the
@@ -111,10 +137,25 @@ impl Error {
         self
     }
 
+    #[cold]
+    pub(super) fn with_clue(mut self, clue: Clue) -> Self {
+        if let Some(details) = &mut self.0 {
+            details.clue = Some(clue);
+        }
+        self
+    }
+
+    pub(super) fn clue(&self) -> Option<Clue> {
+        self.0.as_ref()?.clue
+    }
+
+    /// Returns the start of the innermost value that has failed, unless that is the whole value.
+    pub(super) fn position(&self) -> Option<Position> {
+        self.0.as_ref()?.position
+    }
+
     pub(super) fn is_missing_field(&self) -> bool {
-        self.0
-            .as_ref()
-            .is_some_and(|details| details.is_missing_field)
+        matches!(self.clue(), Some(Clue::MissingField(_)))
     }
 
     /// Returns the cause, after the path of the field in `input`, which the decoder has read.
@@ -143,12 +184,11 @@ impl Error {
     /// breaks off.
     #[cold]
     pub(super) fn describe_encoding(&self, output: Reader<'_>) -> String {
-        let position = self.0.as_ref().and_then(|details| details.position);
         let keys = Keys {
             maps: &[],
             untyped_from: output.position(),
         };
-        self.after(&path::to(output, position, keys))
+        self.after(&path::to(output, self.position(), keys))
     }
 
     fn after(&self, path: &str) -> String {
@@ -218,7 +258,7 @@ impl Display for Error {
                 letter.fmt(f)?;
             }
         }
-        if details.is_missing_field {
+        if self.is_missing_field() {
             f.write_str(MISSING_FIELD_ADVICE)?;
         }
         Ok(())
@@ -260,13 +300,13 @@ impl de::Error for Error {
     }
 
     fn duplicate_field(field: &'static str) -> Self {
-        Self::new(de::value::Error::duplicate_field(field))
+        Self::new(de::value::Error::duplicate_field(field)).with_clue(Clue::DuplicateField(field))
     }
 
     fn missing_field(field: &'static str) -> Self {
         Self(Some(Box::new(Details {
             cause: format!("missing field `{field}`"),
-            is_missing_field: true,
+            clue: Some(Clue::MissingField(field)),
             ..Details::default()
         })))
     }

@@ -21,6 +21,8 @@ mod untyped;
 mod tree;
 mod preserve;
 mod evolution;
+#[doc(hidden)]
+pub mod shape;
 mod collection;
 mod digest;
 mod canonical;
@@ -32,6 +34,10 @@ pub use digest::digest;
 pub use display::text::text_of;
 #[doc(hidden)]
 pub use error::MISSING_FIELD_ADVICE;
+#[doc(hidden)]
+pub use evolution::arguments::{StoredArgument, arguments_of};
+#[doc(hidden)]
+pub use evolution::carried::{Carried, FieldFate, Places, Unloaded};
 #[doc(hidden)]
 pub use msgpack::decoded_size::decoded_size;
 pub use msgpack::limits::DEPTH_MAX;

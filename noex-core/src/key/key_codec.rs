@@ -9,6 +9,7 @@ use super::encoding::{Compact, are_alike, decode, explain};
 use super::recorder::record;
 use super::tree::{Form, Tree};
 use crate::call::CallError;
+use crate::codec::shape::Probe;
 use crate::id::EncodedKey;
 
 /// Encodes keys for code that does not know their type.
@@ -16,6 +17,7 @@ use crate::id::EncodedKey;
 pub struct KeyCodec {
     encode: fn(&Value<'_>) -> Result<EncodedKey, CallError>,
     check: fn(&EncodedKey) -> Result<(), CallError>,
+    probe: Option<Probe>,
 }
 
 /// A value of any type, as a function that returns its tree.
@@ -26,6 +28,7 @@ impl KeyCodec {
     pub const UNTYPED: Self = Self {
         encode: encode_untyped,
         check: |_| Ok(()),
+        probe: None,
     };
 
     /// For keys of the type `K`.
@@ -34,6 +37,7 @@ impl KeyCodec {
         Self {
             encode: encode_as::<K>,
             check: check_as::<K>,
+            probe: Some(Probe::of::<K>()),
         }
     }
 
@@ -51,6 +55,12 @@ impl KeyCodec {
     /// [`CallError::Codec`] if the bytes are no key, or if that key now gets other bytes.
     pub fn check(self, bytes: &EncodedKey) -> Result<(), CallError> {
         (self.check)(bytes)
+    }
+
+    /// Returns the probe for the shape of the keys, if their type is known.
+    #[must_use]
+    pub const fn probe(self) -> Option<Probe> {
+        self.probe
     }
 }
 

@@ -59,8 +59,8 @@ pub(crate) use finish::fail_after_end;
 pub(crate) use keeping::Keeping;
 pub(crate) use overdue::StopLimit;
 pub(crate) use owned_children::OwnedChild;
-pub(crate) use panic::install_hook;
-pub use panic::{catch, catch_future, note_panic};
+pub(crate) use panic::{catch_quietly, install_hook};
+pub use panic::{catch, catch_future, is_panic_quiet, note_panic};
 pub(crate) use relations::{ExitEffect, Relations};
 pub(crate) use scope::{
     Scope, Unanswered, bind_thread, current_node, current_process, current_process_addr, discard,

@@ -1,7 +1,7 @@
 //! Catches panics of processes and turns them into exit reasons.
 
 use std::any::Any;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::io::Write;
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind, set_hook, take_hook};
 use std::pin::Pin;
@@ -17,6 +17,8 @@ use crate::report;
 
 thread_local! {
     static LOCATION: RefCell<Option<Arc<str>>> = const { RefCell::new(None) };
+    /// Set within [`catch_quietly`].
+    static IS_QUIET: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Runs `work` and returns a panic as an error. After a panic, the caller must drop the state that
@@ -55,6 +57,17 @@ pub fn catch<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
             Err(payload) => Err(panic_of(payload)),
         }
     }
+}
+
+/// Runs `work` and ignores its panic, which the panic hooks of noex neither report nor pass on.
+/// This is for code of the user that gets made-up input.
+pub(crate) fn catch_quietly(work: &mut dyn FnMut()) {
+    if !std::thread::panicking() {
+        install_hook();
+    }
+    let was_quiet = IS_QUIET.replace(true);
+    let _panic = catch_dynamic(work);
+    IS_QUIET.set(was_quiet);
 }
 
 /// Runs `work`, and returns its panic if there is one.
@@ -105,8 +118,10 @@ pub(crate) fn install_hook() {
         }
         let next = take_hook();
         set_hook(Box::new(move |info| {
-            note_panic(info);
-            next(info);
+            if !is_panic_quiet() {
+                note_panic(info);
+                next(info);
+            }
         }));
     });
 }
@@ -117,6 +132,13 @@ pub(crate) fn install_hook() {
 pub fn note_panic(info: &PanicHookInfo<'_>) {
     note_subscriber_panic();
     replace_location(info.location().map(|place| Arc::from(place.to_string())));
+}
+
+/// Returns `true` if a panic hook must ignore the current panic, because noex has provoked it.
+#[doc(hidden)]
+#[must_use]
+pub fn is_panic_quiet() -> bool {
+    IS_QUIET.get()
 }
 
 fn warn_of_abort() {

@@ -9,6 +9,7 @@ mod mailbox;
 mod propagator;
 mod relations;
 mod sets;
+mod shapes;
 mod shutdown;
 mod threads;
 mod timers;

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use bytes::Bytes;
+use noex_core::codec::shape::Probe;
 use noex_core::codec::{decode_state, digest, encode_state};
 use noex_core::{CallError, Wire};
 
@@ -59,6 +60,8 @@ pub(super) struct Upgrade<S> {
     pub(super) decode: fn(&[u8]) -> Result<S, CallError>,
     /// Decodes a state as the old type, and encodes it again.
     pub(super) reload: fn(&[u8]) -> Result<Bytes, CallError>,
+    /// Finds the shape of the old type.
+    pub(super) probe: Probe,
 }
 
 pub(super) struct Downgrade<S> {
@@ -90,7 +93,12 @@ impl<S: Wire> Migration<S> {
         decode: fn(&[u8]) -> Result<S, CallError>,
     ) -> Self {
         let reload = |data: &[u8]| encode_state(&decode_state::<Old>(data)?);
-        let direction = Direction::From(Upgrade { decode, reload });
+        let probe = Probe::of::<Old>();
+        let direction = Direction::From(Upgrade {
+            decode,
+            reload,
+            probe,
+        });
         Self { format, direction }
     }
 

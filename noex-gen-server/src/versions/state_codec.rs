@@ -6,6 +6,7 @@ use std::hash::RandomState;
 use std::panic::RefUnwindSafe;
 
 use bytes::Bytes;
+use noex_core::codec::shape::Probe;
 use noex_core::{CallError, Wire, codec};
 
 use super::migration::{Direction, Migration};
@@ -17,6 +18,9 @@ pub struct StateCodec<S> {
     pub(super) encode: fn(&S, usize) -> Result<Bytes, CallError>,
     pub(super) decode: fn(&[u8]) -> Result<S, CallError>,
     pub(super) check: fn(&[u8]) -> Result<(), CallError>,
+    pub(super) probe: Probe,
+    /// The paths of the fields that are declared as removed.
+    pub(super) removed: &'static [&'static str],
     /// An array of migrations. Its type is erased, because this struct would else need `S: 'static`.
     migrations: &'static dyn Erased,
     as_slice: fn(&dyn Any) -> &[Migration<S>],
@@ -48,6 +52,8 @@ impl<S: Wire> StateCodec<S> {
         encode: codec::encode_state_within,
         decode: codec::decode_state,
         check: codec::check_state::<S>,
+        probe: Probe::of::<S>(),
+        removed: &[],
         migrations: &(),
         as_slice: |_| &[],
         has_migrations: false,
@@ -68,15 +74,34 @@ impl<S: Wire> StateCodec<S> {
     }
 
     /// Like [`SERDE`](Self::SERDE), but also keeps the state in the node's store, under the
-    /// [protocol name](crate::GenServer::protocol) of the server. `format` is the version number of
-    /// the state's format. The program does not load a state that was stored with a higher format
-    /// number.
+    /// [protocol name](crate::GenServer::protocol), which the server must define. `format` is the
+    /// version number of the state's format. The program does not load a state that was stored with
+    /// a higher format number.
     #[must_use]
     pub const fn durable(format: u32) -> Self {
         Self {
             is_durable: true,
             ..Self::movable(format)
         }
+    }
+
+    /// Declares that the durable state has lost these fields, and that their stored values may be
+    /// erased: `StateCodec::durable(0).removed(&["nick", "address.zip"])`. Without this, a program
+    /// does not start if it has lost a field and gained one that could hold the same value.
+    ///
+    /// A path has the stored names of the fields and variants that lead to the field. Lists, maps
+    /// and options add nothing to it.
+    ///
+    /// # Panics
+    /// Panics if the codec is not durable. In a const context, the panic becomes a compile error.
+    #[must_use]
+    pub const fn removed(mut self, paths: &'static [&'static str]) -> Self {
+        assert!(
+            self.is_durable,
+            "only a durable server declares removed fields"
+        );
+        self.removed = paths;
+        self
     }
 
     /// Sets the [migrations](Migration) that convert the state to and from older formats.

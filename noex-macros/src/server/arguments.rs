@@ -3,7 +3,7 @@
 use syn::parse::{Parse, ParseStream};
 use syn::punctuated::Punctuated;
 use syn::token::Paren;
-use syn::{Error, Expr, Ident, Path, Token, Type, Visibility, parenthesized};
+use syn::{Error, Expr, ExprArray, Ident, Path, Token, Type, Visibility, parenthesized};
 
 use crate::wire_name::WireName;
 
@@ -32,6 +32,8 @@ pub(crate) struct Arguments {
     pub(crate) durable: Option<Ident>,
     /// The format number of the state.
     pub(crate) format: Option<Expr>,
+    /// The paths of the fields that the state has lost.
+    pub(crate) removed: Option<ExprArray>,
     /// The type of the entries of the log.
     pub(crate) log: Option<Type>,
     /// The name that identifies the messages of this server on the wire.
@@ -55,6 +57,7 @@ impl Parse for Arguments {
                 "movable" => arguments.movable = Some(key),
                 "durable" => arguments.durable = Some(key),
                 "format" => arguments.format = Some(value(input)?.parse()?),
+                "removed" => arguments.removed = Some(removed(&key, input)?),
                 "log" => arguments.log = Some(value(input)?.parse()?),
                 "idle_timeout" => arguments.idle_timeout = Some(value(input)?.parse()?),
                 "message_timeout" => arguments.message_timeout = Some(value(input)?.parse()?),
@@ -63,8 +66,8 @@ impl Parse for Arguments {
                 "vis" => arguments.vis = Some(value(input)?.parse()?),
                 _ => {
                     let hint = "unknown argument; write `local`, `blocking`, `debug`, `entity`, \
-                                `movable`, `durable`, `format = 1`, `log = Entry`, \
-                                `idle_timeout = Duration::from_secs(60)`, \
+                                `movable`, `durable`, `format = 1`, `removed = [\"field\"]`, \
+                                `log = Entry`, `idle_timeout = Duration::from_secs(60)`, \
                                 `message_timeout = Duration::from_secs(60)`, \
                                 `protocol = \"name\"`, `implements(Store)`, \
                                 `vis = pub(crate)`, `crate = actors`, or no argument";
@@ -88,7 +91,19 @@ fn value(input: ParseStream<'_>) -> syn::Result<ParseStream<'_>> {
     Ok(input)
 }
 
+fn removed(key: &Ident, input: ParseStream<'_>) -> syn::Result<ExprArray> {
+    let hint = "`removed` needs a list of stored field names: write \
+                `removed = [\"nick\", \"address.zip\"]`";
+    value(input)
+        .and_then(ExprArray::parse)
+        .map_err(|_other| Error::new(key.span(), hint))
+}
+
 fn check_durable(arguments: &Arguments) -> syn::Result<()> {
+    if let (None, Some(removed)) = (&arguments.durable, &arguments.removed) {
+        let hint = "only a stored state declares its removed fields: add `durable`";
+        return Err(Error::new_spanned(removed, hint));
+    }
     if let (None, Some(timeout)) = (&arguments.durable, &arguments.message_timeout) {
         let hint = "only durable messages and timers have this time limit: add `durable`";
         return Err(Error::new_spanned(timeout, hint));

@@ -69,10 +69,14 @@ pub(crate) fn state_codec(server: &Server, span: Span) -> TokenStream {
     };
     let all = server.migrations.iter().map(Migration::expand);
     let all = quote! { const { &[#(#all),*] } };
-    if server.arguments.durable.is_some() {
+    let codec = if server.arguments.durable.is_some() {
         quote_spanned! { span=> __noex::__private::durable_codec::<Self, _>(#format, #all) }
     } else {
         quote_spanned! { span=> __noex::__private::state_codec::<Self, _>(#format, #all) }
+    };
+    match &server.arguments.removed {
+        Some(paths) => quote! { ::core::option::Option::Some(#codec.unwrap().removed(&#paths)) },
+        None => codec,
     }
 }
 
@@ -246,6 +250,13 @@ mod tests {
         assert_refused("format = 2", from, "add `durable` or `movable`");
         assert_refused("movable", from, "`format = 2`");
         assert_refused("movable, format = 1", from, "`format = 2`");
+    }
+
+    #[test]
+    fn removed_fields_need_a_list_and_a_durable_state() {
+        assert_refused("movable, removed = [\"nick\"]", "", "add `durable`");
+        assert_refused("durable, removed = \"nick\"", "", "needs a list");
+        assert_refused("durable, removed(nick)", "", "needs a list");
     }
 
     #[test]

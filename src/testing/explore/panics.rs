@@ -3,7 +3,7 @@
 use std::panic::{set_hook, take_hook};
 use std::sync::Once;
 
-use noex_core::process::note_panic;
+use noex_core::process::{is_panic_quiet, note_panic};
 
 use super::director::Director;
 
@@ -13,6 +13,9 @@ pub(super) fn install_hook() {
     ONCE.call_once(|| {
         let previous = take_hook();
         set_hook(Box::new(move |info| {
+            if is_panic_quiet() {
+                return;
+            }
             let Some(director) = Director::current() else {
                 return previous(info);
             };

@@ -22,7 +22,7 @@ use serde::de::{
 use super::form::Doubts;
 use super::limits::Depth;
 use super::token::{EXTENSION, MARK, NIL, Position, Reader, Token, are_equal};
-use crate::codec::error::Error;
+use crate::codec::error::{Clue, Error, Request};
 use crate::codec::evolution::arguments::{self, Arguments, MESSAGE};
 use crate::codec::evolution::repair::{Reading, Replacement};
 
@@ -129,9 +129,17 @@ impl<'de> Decoder<'de> {
         self.settled.update(|count| count + 1);
     }
 
+    /// Reads a token. If there is none, the error has the `request`, which reveals the type's
+    /// [shape](crate::codec::shape).
+    fn token_for(&mut self, request: Request) -> Result<Token<'de>, Error> {
+        self.input
+            .token()
+            .map_err(|error| error.with_clue(Clue::Request(request)))
+    }
+
     /// Reads a token for a visitor that has said which type it wants.
-    fn typed(&mut self) -> Result<Token<'de>, Error> {
-        let mut token = self.input.token()?;
+    fn typed(&mut self, request: Request) -> Result<Token<'de>, Error> {
+        let mut token = self.token_for(request)?;
         // A type that has no option here reads a `Some` as its content.
         while token == Token::Mark && self.is_marked {
             token = self.input.token()?;
@@ -197,14 +205,18 @@ impl<'de> Decoder<'de> {
 
     /// Reads the first token of a sequence or a struct.
     #[cfg_attr(not(debug_assertions), inline(always))]
-    fn header(&mut self, arguments: Option<&Arguments<'de>>) -> Result<Token<'de>, Error> {
+    fn header(
+        &mut self,
+        request: Request,
+        arguments: Option<&Arguments<'de>>,
+    ) -> Result<Token<'de>, Error> {
         if let Some(len) = arguments.and_then(Arguments::implied_len) {
             return Ok(Token::Map(len));
         }
         match self.input.short_header() {
             Some((true, len)) => Ok(Token::Map(len)),
             Some((false, len)) => Ok(Token::Array(len)),
-            None => self.typed(),
+            None => self.typed(request),
         }
     }
 
@@ -220,8 +232,25 @@ impl<'de> Decoder<'de> {
     }
 
     #[cold]
-    fn visit_unlikely_scalar<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value, Error> {
-        visit_scalar(self.input.token()?, visitor)
+    fn visit_unlikely_scalar<V: Visitor<'de>>(
+        &mut self,
+        request: Request,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        visit_scalar(self.token_for(request)?, visitor)
+    }
+
+    #[inline]
+    fn visit_elements<V: Visitor<'de>>(
+        &mut self,
+        request: Request,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        match self.header(request, None) {
+            // A loop of its own makes a `Vec<u8>` fast.
+            Ok(Token::Bytes(bytes)) => visit_list(bytes, visitor),
+            header => visit(self.open(header), visitor),
+        }
     }
 
     #[inline]
@@ -233,8 +262,8 @@ impl<'de> Decoder<'de> {
     }
 
     /// Opens the next value, for a visitor that has said which type it wants.
-    fn open_typed(&mut self) -> Opened<'_, 'de> {
-        let token = self.typed();
+    fn open_typed(&mut self, request: Request) -> Opened<'_, 'de> {
+        let token = self.typed(request);
         self.open(token)
     }
 
@@ -245,7 +274,7 @@ impl<'de> Decoder<'de> {
         fields: &'static [Name],
         arguments: Option<&'a mut Arguments<'de>>,
     ) -> Opened<'a, 'de> {
-        let header = self.header(arguments.as_deref());
+        let header = self.header(Request::Struct(fields), arguments.as_deref());
         let mut opened = self.open(header);
         opened.fields = fields;
         opened.arguments = arguments;
@@ -299,6 +328,9 @@ impl<'de> Decoder<'de> {
         variants: &'static [Name],
     ) -> Result<Variant<'_, 'de>, Error> {
         let has_fields = self.open_variant()?;
+        if !has_fields && self.input.len() == 0 {
+            return Err(Error::truncated().with_clue(Clue::Request(Request::Enum(variants))));
+        }
         self.guess_name(variants);
         Ok(Variant {
             message: if name == MESSAGE {
@@ -471,23 +503,21 @@ fn mismatch(token: Token<'_>, expected: &dyn Expected) -> Error {
 }
 
 macro_rules! scalars {
-    ($($method:ident)*) => {$(
+    ($($($method:ident)* => $request:expr;)*) => {$($(
         #[inline]
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
             match self.input.scalar() {
                 Some(token) => visit_scalar(token, visitor),
-                None => self.visit_unlikely_scalar(visitor),
+                None => self.visit_unlikely_scalar($request, visitor),
             }
         }
-    )*};
+    )*)*};
 }
 
 macro_rules! forward {
-    ($($method:ident($($argument:ty),*) => $target:ident;)*) => {$(
+    ($($method:ident => $target:ident;)*) => {$(
         #[inline]
-        fn $method<V: Visitor<'de>>(
-            self, $(_: $argument,)* visitor: V,
-        ) -> Result<V::Value, Error> {
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
             self.$target(visitor)
         }
     )*};
@@ -515,22 +545,21 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     }
 
     scalars! {
-        deserialize_bool deserialize_f32 deserialize_f64
-        deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64
-        deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64
+        deserialize_bool => Request::Bool;
+        deserialize_f32 deserialize_f64 => Request::Float;
+        deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 => Request::Integer;
+        deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 => Request::Integer;
     }
 
     forward! {
-        deserialize_char() => deserialize_str;
-        deserialize_string() => deserialize_str;
-        deserialize_byte_buf() => deserialize_bytes;
-        deserialize_unit() => deserialize_map;
-        deserialize_tuple(usize) => deserialize_seq;
-        deserialize_tuple_struct(Name, usize) => deserialize_seq;
+        deserialize_char => deserialize_str;
+        deserialize_string => deserialize_str;
+        deserialize_byte_buf => deserialize_bytes;
+        deserialize_unit => deserialize_map;
     }
 
     fn deserialize_i128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.typed()? {
+        match self.typed(Request::WideInteger)? {
             Token::Bytes(bytes) if let Ok(bytes) = bytes.try_into() => {
                 visitor.visit_i128(i128::from_be_bytes(bytes))
             }
@@ -542,7 +571,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     }
 
     fn deserialize_u128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.typed()? {
+        match self.typed(Request::WideInteger)? {
             Token::Bytes(bytes) if let Ok(bytes) = bytes.try_into() => {
                 visitor.visit_u128(u128::from_be_bytes(bytes))
             }
@@ -558,13 +587,13 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
         if let Some(text) = self.input.short_text() {
             return visit_text(text, visitor);
         }
-        visit(self.open_typed(), visitor)
+        visit(self.open_typed(Request::Text), visitor)
     }
 
     #[inline]
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         let Some(bytes) = self.input.short_bytes() else {
-            return self.deserialize_str(visitor);
+            return visit(self.open_typed(Request::Bytes), visitor);
         };
         self.settle_bytes(bytes)?;
         visitor.visit_borrowed_bytes(bytes)
@@ -574,14 +603,14 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.short_name() {
             Some(name) => visitor.visit_borrowed_str(name),
-            None => visit(self.open_typed(), visitor),
+            None => visit(self.open_typed(Request::Other), visitor),
         }
     }
 
     #[inline]
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         let start = self.input.position();
-        match visit(self.open_typed(), visitor) {
+        match visit(self.open_typed(Request::Map), visitor) {
             Err(error) => Err(error.in_map(start)),
             read => read,
         }
@@ -589,11 +618,22 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
 
     #[inline]
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.header(None) {
-            // A loop of its own makes a `Vec<u8>` fast.
-            Ok(Token::Bytes(bytes)) => visit_list(bytes, visitor),
-            header => visit(self.open(header), visitor),
-        }
+        self.visit_elements(Request::List, visitor)
+    }
+
+    #[inline]
+    fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, Error> {
+        self.visit_elements(Request::Tuple(len), visitor)
+    }
+
+    #[inline]
+    fn deserialize_tuple_struct<V: Visitor<'de>>(
+        self,
+        _name: Name,
+        len: usize,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        self.visit_elements(Request::Tuple(len), visitor)
     }
 
     #[inline]
@@ -623,7 +663,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         self.settle();
-        match self.typed()? {
+        match self.typed(Request::Other)? {
             Token::Array(0) => visitor.visit_unit(),
             token => visit(self.open(Ok(token)), visitor),
         }
