@@ -16,7 +16,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Value, json};
 
 use super::{Adjustment, KeyPattern};
-use crate::backend::{bytes_of, json_of, with_uuid};
+use crate::backend::{KeyHash, bytes_of, json_of, with_uuid};
 use crate::jobs::{Controls, JobKey, KeyShape, key_text};
 
 /// It is serialized like `uuid::Uuid`.
@@ -275,6 +275,19 @@ fn a_group_is_paused_by_a_pause_in_another_form() {
     let mut controls = with_pauses::<Order<String>>(&[r#"{"number":9,"shop":"acme"}"#]);
     controls.keys.entry(groups[1].into()).or_default().limit = Some(1);
     assert_eq!(controls.paused_among(&groups), groups[..1]);
+}
+
+#[test]
+fn a_pause_in_another_form_outlasts_its_per_until_a_person_resumes_it() {
+    let array = r#"["acme",9]"#;
+    let mut controls = with_pauses::<Order<String>>(&[array]);
+    controls.add_texts(key_type::<Order<String>>());
+    controls.declare(Controls::default().declared);
+    let of_jobs = KeyHash::of("key", r#"{"number":9,"shop":"acme"}"#);
+    assert!(controls.held_keys(None).contains(&of_jobs));
+
+    set_paused(&mut controls, array, false).unwrap();
+    assert_eq!(controls, Controls::default());
 }
 
 #[test]
