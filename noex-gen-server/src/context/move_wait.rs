@@ -14,16 +14,16 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use noex_core::call::{CallGuard, Inbound, OwedReplies};
-use noex_core::mailbox::{Incoming, Info};
+use noex_core::call::OwedReplies;
+use noex_core::mailbox::Info;
 use noex_core::stop_budget::StopMark;
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, TimerRef, report};
 use tokio::time::Instant;
 
+use super::mailbox_scan::{Firsts, ItemAt, MailboxScan, QueuedItem};
 use super::pending_work::PendingWork;
-use crate::hosting::moving::{StopRequest, WaitRequest};
+use crate::hosting::moving::WaitRequest;
 use crate::task::TaskResult;
-use crate::{GenServer, Request};
 
 /// How long a server waits at most.
 const WAIT_MAX: Duration = Duration::from_secs(2);
@@ -39,7 +39,7 @@ const TERMINATE_RESERVE: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub(crate) struct DelayedStop {
     pub(crate) reason: ExitReason,
-    /// Whether it was asked for with a [`StopRequest`].
+    /// Whether it was asked for with a `StopRequest`.
     pub(crate) leaves_state: bool,
 }
 
@@ -52,26 +52,7 @@ pub(super) struct MoveWait {
     first_tasks: Vec<Pid>,
     check: TimerRef,
     check_delay: Duration,
-}
-
-/// An item in the mailbox, independent of the type of the server.
-#[derive(Clone, Copy)]
-pub(crate) enum QueuedItem<'a> {
-    /// A call or a cast of this node. A cast has no guard.
-    Request(Option<CallGuard>),
-    Encoded(&'a Inbound),
-    Info(&'a Info),
-}
-
-impl<'a> QueuedItem<'a> {
-    pub(crate) fn of<S: GenServer>(item: Option<&'a Incoming<Request<S>>>) -> Option<Self> {
-        match item {
-            Some(Incoming::Message(request)) => Some(Self::Request(request.guard())),
-            Some(Incoming::Encoded(inbound)) => Some(Self::Encoded(inbound)),
-            Some(Incoming::Info(info)) => Some(Self::Info(info)),
-            None => None,
-        }
-    }
+    scan: MailboxScan,
 }
 
 /// What a timer means for the wait.
@@ -121,6 +102,7 @@ impl PendingWork {
             first_tasks,
             check: node.start_timer(owner, CHECK_DELAY_MIN),
             check_delay: CHECK_DELAY_MIN,
+            scan: MailboxScan::default(),
         });
         self.is_waiting_to_move.store(true, Ordering::Relaxed);
         self.set_pending();
@@ -150,9 +132,9 @@ impl PendingWork {
         if !owes_replies {
             return mailbox.own;
         }
-        if !has_tasks && !mailbox.has_backlog && mailbox.first_is_cast {
+        if !has_tasks {
             // A `Down` must not overtake the last cast of its process.
-            return mailbox.info.into_iter().chain(mailbox.first).min();
+            return mailbox.info.into_iter().chain(mailbox.late_cast).min();
         }
         mailbox.info
     }
@@ -214,68 +196,14 @@ impl PendingWork {
     }
 }
 
-/// The indexes of the first items of each kind in a mailbox.
-#[derive(Default)]
-struct Firsts {
-    /// The check of the wait, or the result of a task.
-    own: Option<usize>,
-    /// Any info message, except for a request to stop.
-    info: Option<usize>,
-    /// A call or a cast.
-    first: Option<usize>,
-    first_is_cast: bool,
-    /// Whether a request to stop is queued, so that an urgent one has overtaken the messages.
-    has_backlog: bool,
-}
-
 impl MoveWait {
-    /// Looks at the items of the mailbox. Its calls are not owed, because they move. If no reply is
-    /// owed, only [`Firsts::own`] matters, so the search ends there.
-    fn look_through<'a>(&mut self, item_at: &dyn Fn(usize) -> Option<QueuedItem<'a>>) -> Firsts {
-        let mut firsts = Firsts::default();
-        for index in 0.. {
-            if firsts.own.is_some() && self.replies.is_empty() {
-                break;
-            }
-            let is_cast = match item_at(index) {
-                None => break,
-                Some(QueuedItem::Request(None)) => true,
-                Some(QueuedItem::Request(Some(call))) => {
-                    self.replies.forget_local(call);
-                    false
-                }
-                Some(QueuedItem::Encoded(inbound)) => {
-                    self.replies.forget_encoded(inbound);
-                    !inbound.is_call()
-                }
-                Some(QueuedItem::Info(info)) => {
-                    self.note_info(&mut firsts, index, info);
-                    continue;
-                }
-            };
-            if firsts.first.is_none() {
-                firsts.first = Some(index);
-                firsts.first_is_cast = is_cast;
-            }
-        }
-        firsts
-    }
-
-    fn note_info(&self, firsts: &mut Firsts, index: usize, info: &Info) {
-        let (is_stop, is_own) = match info {
-            Info::Stop(_) => (true, false),
-            Info::Other(value) => (value.is::<StopRequest>(), value.is::<TaskResult>()),
-            Info::Timer(timer) => (false, *timer == self.check),
-            _ => (false, false),
+    fn look_through(&mut self, item_at: ItemAt<'_, '_>) -> Firsts {
+        let is_own = |info: &Info| match info {
+            Info::Other(value) => value.is::<TaskResult>(),
+            Info::Timer(timer) => *timer == self.check,
+            _ => false,
         };
-        if is_stop {
-            firsts.has_backlog = true;
-            return;
-        }
-        firsts.info.get_or_insert(index);
-        if is_own {
-            firsts.own.get_or_insert(index);
-        }
+        self.scan.search(item_at, &is_own, &mut self.replies)
     }
 
     /// A stopping node kills the servers that are late, so the wait ends well before that.

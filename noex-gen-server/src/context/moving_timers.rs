@@ -1,11 +1,7 @@
 //! How the timers of `cast_after` move with a state: as the first cast in its mailbox.
 //!
-//! | a timer stays behind if | because |
-//! |---|---|
-//! | the program has kept its `TimerRef`, or may have | the next process could not cancel it |
-//! | the next process begins any work before its first message, or has clients | that work may set the timer again |
-//! | a condition in the next process sets an equal timer | the condition may be a skipped field that says whether the timer runs |
-//! | it may be part of a loop, and the next process may have begun one with the same variant | the same, and the fields of the cast can differ in each round |
+//! `#[noex::server]` decides which timers can move. They still stay behind if the next process begins
+//! any work before its first message, or has clients, because that work may set them again.
 //!
 //! The cast has a protocol of its own, which a node of an older release drops.
 
@@ -19,6 +15,7 @@ use noex_core::call::Inbound;
 use noex_core::codec::{self, Payload};
 use noex_core::flow::Order;
 use noex_core::process::{Contained, current_server};
+use noex_core::sorted::SortedMap;
 use noex_core::{Encoded, EventKind, ExitReason, LocalNode, Pid, TimerRef, report};
 use serde::{Deserialize, Serialize};
 
@@ -36,13 +33,10 @@ const SIZE_MAX: usize = 1 << 20;
 /// What each timer counts for, besides its cast.
 const TIMER_SIZE: usize = 64;
 
-/// Which new timer replaces one from before a move.
-#[derive(PartialEq, Eq)]
-pub(super) enum Likeness {
-    /// One with this encoded cast. A call or a cast has set the old timer.
-    Cast(Bytes),
-    /// One whose cast has this variant. The old timer may be part of a loop.
-    Variant(u64),
+/// The timers that have moved to this process. Some may have fired.
+pub(super) struct MovedTimers {
+    codec: &'static CastCodec,
+    by_variant: SortedMap<u64, Vec<TimerRef>>,
 }
 
 /// Encodes and decodes the casts of one type of server.
@@ -115,61 +109,33 @@ struct MovingTimer {
     /// The time that is left. The clocks of two nodes can differ, so this is not a deadline.
     left: Duration,
     cast: Bytes,
-    delays_idle_stop: bool,
 }
 
 impl PendingWork {
-    /// Records that the program has dropped the reference to a new `timer`, which can therefore move.
-    pub(super) fn discard_timer(
-        &self,
-        node: &LocalNode,
-        owner: Pid,
-        timer: TimerRef,
-        codec: &'static CastCodec,
-        is_conditional: bool,
-    ) {
-        let mut guard = self.state.lock();
-        let state = &mut *guard;
-        let Some(Entry::Once(once)) = state.timers.get_mut(&timer).map(|entry| &mut **entry) else {
-            return;
-        };
-        once.codec = Some(codec);
-        let Some(moving) = &mut state.moving else {
-            return;
-        };
-        let Some(variant) = codec.variant(&once.message) else {
-            return;
-        };
-
-        let of_loop = Likeness::Variant(variant);
-        let mut replaced = None;
-        if state.origins.follows_move {
-            if moving.restarted.contains(&variant) {
-                replaced = Some(timer);
-            } else {
-                moving.replaceable.insert(timer, of_loop);
-            }
-        } else if is_conditional || once.origin == Origin::Other {
-            moving.restarted.insert(variant);
-            if !moving.replaceable.is_empty() {
-                let equal = codec.encode(&once.message).map(Likeness::Cast);
-                replaced = moving
-                    .replaceable
-                    .iter()
-                    .find(|(_, old)| **old == of_loop || equal.as_ref() == Some(*old))
-                    .map(|(moved, _)| *moved);
-            }
+    /// Cancels the moved timers with the variant of `message`, which belongs to a new timer that can't
+    /// move. The program may set that one because a skipped field says that no timer is running.
+    pub(super) fn replace_moved_timers(&self, node: &LocalNode, pid: Pid, message: &Message) {
+        let mut replaced = Vec::new();
+        if let Some(moving) = &mut self.state.lock().moving
+            && let Some(moved) = &mut moving.timers
+            && let Some(variant) = moved.codec.variant(message)
+        {
+            replaced = moved.by_variant.remove(&variant).unwrap_or_default();
         }
 
-        if let Some(moved) = replaced {
-            drop(guard);
-            self.forget(moved);
-            node.cancel_timer(owner, moved);
+        let mut dropped = 0_usize;
+        for timer in replaced {
+            if self.forget(timer) {
+                node.cancel_timer(pid, timer);
+                dropped += 1;
+            }
+        }
+        if dropped > 0 {
             let server = current_server();
             report!(
-                warn, node, EventKind::CastsUnhandled, server?, pid = %owner, dropped = 1_usize,
-                "server has set a timer that equals one from before its move: cancelling the older \
-                 one, so that it does not tick twice"
+                warn, node, EventKind::CastsUnhandled, server?, %pid, dropped,
+                "server may have set a timer from before its move again: cancelling the moved timers \
+                 for the same handler, so that none fires twice"
             );
         }
     }
@@ -195,7 +161,7 @@ impl PendingWork {
         let mut size = 0;
         for (timer, entry) in &entries {
             if let Entry::Once(once) = &**entry
-                && once.origin != Origin::Start
+                && once.origin == Origin::Request
                 && let Some(codec) = once.codec
                 && let Some(cast) = codec.encode(&once.message)
                 && size + TIMER_SIZE + cast.len() <= SIZE_MAX
@@ -205,7 +171,6 @@ impl PendingWork {
                     // A timer that is not running has expired, and waits in the mailbox.
                     left: node.read_timer(owner, *timer).unwrap_or_default(),
                     cast,
-                    delays_idle_stop: once.origin == Origin::Request,
                 });
             }
         }
@@ -241,9 +206,14 @@ impl PendingWork {
         if let Some(codec) = codec
             && !may_set_timers
         {
-            for timer in timers {
-                self.continue_timer(node, pid, timer, codec);
+            let mut moved = MovedTimers {
+                codec,
+                by_variant: SortedMap::new(),
+            };
+            for timer in &timers {
+                self.continue_timer(node, pid, timer, &mut moved);
             }
+            self.state.lock().moving().timers = Some(moved);
         }
 
         // A server that has as many timers as before has set them again.
@@ -257,30 +227,26 @@ impl PendingWork {
         &self,
         node: &LocalNode,
         owner: Pid,
-        moved: MovingTimer,
-        codec: &'static CastCodec,
+        arrived: &MovingTimer,
+        moved: &mut MovedTimers,
     ) {
-        let Ok(Some(message)) = contained(|| (codec.decode)(&moved.cast)) else {
+        let codec = moved.codec;
+        let Ok(Some(message)) = contained(|| (codec.decode)(&arrived.cast)) else {
             return;
         };
         let Some(variant) = codec.variant(&message) else {
             return;
         };
-        let (origin, likeness) = if moved.delays_idle_stop {
-            (Origin::Request, Likeness::Cast(moved.cast))
-        } else {
-            (Origin::Moved, Likeness::Variant(variant))
-        };
         let entry = Entry::Once(Once {
             message,
             trace: None,
-            origin,
+            origin: Origin::Request,
             codec: Some(codec),
         });
         let mut state = self.state.lock();
-        let timer = node.start_timer(owner, moved.left);
+        let timer = node.start_timer(owner, arrived.left);
         state.timers.insert(timer, Contained::new(entry));
-        state.moving().replaceable.insert(timer, likeness);
+        moved.by_variant.entry(variant).or_default().push(timer);
     }
 }
 

@@ -9,8 +9,6 @@ pub(crate) enum Origin {
     Request,
     /// A continuation of the start, or the work that it has begun. The next process does the same.
     Start,
-    /// The handler of a timer that has moved here, or the work that it has begun.
-    Moved,
     Other,
 }
 
@@ -19,10 +17,7 @@ pub(crate) enum Origin {
 pub(super) struct Origins {
     is_continuation: bool,
     /// Whether the callback takes the message of work with [`Origin::Start`].
-    follows_start: bool,
-    /// Whether the callback takes the message of a timer that has moved, or of work with
-    /// [`Origin::Moved`].
-    pub(super) follows_move: bool,
+    pub(super) follows_start: bool,
     /// Whether the server has begun a continuation, a timer or a task before its first message.
     pub(super) has_start_work: bool,
 }
@@ -33,7 +28,6 @@ impl Origins {
         self.has_start_work |= last_message.is_none();
         match last_message {
             _ if self.follows_start => Origin::Start,
-            _ if self.follows_move => Origin::Moved,
             None if self.is_continuation => Origin::Start,
             Some(
                 MessageKind::Call
@@ -52,18 +46,11 @@ impl Origins {
     /// Records that the server takes the message of a timer or a task with this `origin`.
     pub(super) const fn begin_own_message(&mut self, origin: Origin) {
         self.follows_start = matches!(origin, Origin::Start);
-        self.follows_move = matches!(origin, Origin::Moved);
-    }
-
-    /// Returns `true` if [`end_message`](Self::end_message) has something to forget.
-    pub(super) const fn is_inherited(&self) -> bool {
-        self.follows_start || self.follows_move
     }
 
     /// Records that a message and its continuations have been handled.
     pub(super) const fn end_message(&mut self) {
         self.is_continuation = false;
         self.follows_start = false;
-        self.follows_move = false;
     }
 }

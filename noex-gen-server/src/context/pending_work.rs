@@ -9,7 +9,6 @@ use std::time::Duration;
 use noex_core::inspect::MessageKind;
 use noex_core::mailbox::Info;
 use noex_core::process::Contained;
-use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::trace::Step;
 use noex_core::{ExitReason, LocalNode, Pid, TimerRef, TraceContext};
 use once_cell::race::OnceBox;
@@ -17,7 +16,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::move_wait::MoveWait;
-use super::moving_timers::{CastCodec, Likeness};
+use super::moving_timers::{CastCodec, MovedTimers};
 use super::origin::{Origin, Origins};
 use crate::GenServer;
 use crate::connections::AnyClients;
@@ -78,10 +77,7 @@ pub(super) struct State {
 pub(super) struct Moving {
     pub(super) wait_request: Option<WaitRequest>,
     pub(super) wait: Option<MoveWait>,
-    /// The timers that have moved here, and those with [`Origin::Moved`].
-    pub(super) replaceable: SortedMap<TimerRef, Likeness>,
-    /// The variants of the casts for which this process may have begun a loop of its own.
-    pub(super) restarted: SortedSet<u64>,
+    pub(super) timers: Option<MovedTimers>,
 }
 
 /// The message that a timer or a task delivers to its server.
@@ -221,7 +217,7 @@ pub(super) struct Once {
     pub(super) message: Message,
     pub(super) trace: Option<TraceContext>,
     pub(super) origin: Origin,
-    /// Set if the timer can move with the state.
+    /// Set if the timer can move with the state, provided that its origin is a request.
     pub(super) codec: Option<&'static CastCodec>,
 }
 
@@ -256,6 +252,7 @@ impl PendingWork {
         delay: Duration,
         message: Message,
         last_message: Option<MessageKind>,
+        codec: Option<&'static CastCodec>,
     ) -> TimerRef {
         note_timer();
         let trace = TraceContext::current();
@@ -265,7 +262,7 @@ impl PendingWork {
             message,
             trace,
             origin: state.origins.begin_work(last_message),
-            codec: None,
+            codec,
         });
         let timer = node.start_timer(owner, delay);
         state.timers.insert(timer, Contained::new(entry));
@@ -299,10 +296,7 @@ impl PendingWork {
     pub(crate) fn forget(&self, timer: TimerRef) -> bool {
         // The message is dropped after the lock is released, because its destructor can run any
         // code.
-        let mut state = self.state.lock();
-        let forgotten = state.timers.remove(&timer);
-        state.take_replaceable(timer);
-        drop(state);
+        let forgotten = self.state.lock().timers.remove(&timer);
         forgotten.is_some()
     }
 
@@ -533,7 +527,7 @@ impl PendingWork {
         if let Some(idle) = &mut state.idle {
             idle.is_message = !matches!(due, None | Some(Expired::Idle));
         }
-        if state.origins.is_inherited() {
+        if state.origins.follows_start {
             self.set_pending();
         }
         if self.keeper.get().is_some() && matches!(due, Some(Expired::Message(..))) {
@@ -549,14 +543,6 @@ impl PendingWork {
 impl State {
     pub(super) fn moving(&mut self) -> &mut Moving {
         self.moving.get_or_insert_default()
-    }
-
-    /// Returns `true` if `timer` has moved here, or continues one that has.
-    fn take_replaceable(&mut self, timer: TimerRef) -> bool {
-        match &mut self.moving {
-            Some(moving) => moving.replaceable.remove(&timer).is_some(),
-            None => false,
-        }
     }
 
     fn due(&mut self, node: &LocalNode, owner: Pid, timer: TimerRef) -> Option<Expired> {
@@ -591,8 +577,6 @@ impl State {
             Entry::Once(once) => {
                 self.note_type(&once.message);
                 self.origins.begin_own_message(once.origin);
-                let has_moved = self.take_replaceable(timer);
-                self.origins.follows_move |= has_moved;
                 Some(Expired::Message(once.message, once.trace))
             }
             Entry::Every { .. } => None,

@@ -24,9 +24,8 @@ impl<S: GenServer> Context<S> {
     /// Casts `message` to the server itself after `delay`.
     ///
     /// If the handler of a call or a cast sets the timer, it delays the idle stop of an entity by up
-    /// to an hour. The timer moves with a movable or durable state, unless the program keeps the
-    /// [`TimerRef`] or has a `#[continue_]` method that runs at the start: see
-    /// `noex::guide::moving_state`.
+    /// to an hour. A timer that fires once can move with a movable or durable state: see
+    /// `noex::guide::moving_state` for the conditions.
     ///
     /// # Examples
     /// A lamp that switches itself off a minute after the last motion:
@@ -80,26 +79,14 @@ impl<S: GenServer> Context<S> {
     /// # }
     /// ```
     pub fn cast_after(&self, delay: Duration, message: S::Cast) -> TimerRef {
-        explorer::sets_timer(delay);
-        let message = Message::cast::<S>(message);
-        self.active_work()
-            .start_once(self.node(), self.pid(), delay, message, self.last_message())
+        self.start_once(delay, Message::cast::<S>(message), None)
     }
 
-    /// Called by `#[noex::server]` for each `cast_after` whose result the program drops.
+    /// Replaces `cast_after` where `#[noex::server]` finds that the timer can move with the state.
     #[doc(hidden)]
-    pub fn __discard_timer(&self, timer: TimerRef, is_conditional: bool) {
-        if const { S::STATE_CODEC.is_some() }
-            && let Some(codec) = const { CastCodec::of::<S>() }
-        {
-            self.pending_work().discard_timer(
-                self.node(),
-                self.pid(),
-                timer,
-                codec,
-                is_conditional,
-            );
-        }
+    pub fn __cast_after_moving(&self, delay: Duration, message: S::Cast) -> TimerRef {
+        let codec = const { CastCodec::of::<S>() };
+        self.start_once(delay, Message::cast::<S>(message), codec)
     }
 
     /// Sends `message` to the server itself after `delay`. It is passed to
@@ -158,10 +145,22 @@ impl<S: GenServer> Context<S> {
     /// # }
     /// ```
     pub fn send_after(&self, delay: Duration, message: impl Any + Send) -> TimerRef {
+        self.start_once(delay, Message::Info(Box::new(message)), None)
+    }
+
+    fn start_once(
+        &self,
+        delay: Duration,
+        message: Message,
+        codec: Option<&'static CastCodec>,
+    ) -> TimerRef {
         explorer::sets_timer(delay);
-        let message = Message::Info(Box::new(message));
-        self.active_work()
-            .start_once(self.node(), self.pid(), delay, message, self.last_message())
+        let work = self.active_work();
+        if codec.is_none() {
+            work.replace_moved_timers(self.node(), self.pid(), &message);
+        }
+        let last_message = self.last_message();
+        work.start_once(self.node(), self.pid(), delay, message, last_message, codec)
     }
 
     /// Like [`send_after`](Self::send_after), but sends `message` to another process on this node.

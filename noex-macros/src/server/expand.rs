@@ -8,8 +8,8 @@ use super::arguments::Arguments;
 use super::block::Server;
 use super::handler::Kind;
 use super::{
-    blocking, casts, client, connections, discarded_timers, dispatch, entity, events, flow,
-    history, jobs, messages, migration, registration, stub, waiting_casts,
+    blocking, casts, client, connections, dispatch, entity, events, flow, history, jobs, messages,
+    migration, moving_timers, registration, stub, waiting_casts,
 };
 
 /// Returns the expansion, or the errors and a stub of the server.
@@ -28,7 +28,7 @@ pub(crate) fn expand(arguments: &TokenStream, item: &TokenStream) -> TokenStream
     let generated = match server {
         Ok((entity, server)) => {
             if server.arguments.movable.is_some() || server.arguments.durable.is_some() {
-                discarded_timers::mark(&mut block);
+                moving_timers::mark(&server, &mut block);
             }
             let messages = messages::expand(&server);
             let mut client = client::expand(&server);

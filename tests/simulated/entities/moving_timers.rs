@@ -126,12 +126,127 @@ impl Restoring {
     }
 }
 
+/// The ways in which a `Guarded` begins to tick.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+enum Way {
+    /// Each round passes through a task, and a cast of that task.
+    TaskAndCast,
+    TaskAndCall,
+    /// Each round passes through a cast to the entity's key.
+    CastByKey,
+    /// A single timer, with a field that is different each time.
+    Once,
+    /// A single timer, which a cast to the entity's key sets.
+    OnceByCast,
+}
+
+/// Begins the next round of a loop, out of sight of the server's macro.
+async fn arm(way: Way) {
+    match way {
+        Way::TaskAndCast => Guarded::of(1).arm_for_task().unwrap(),
+        Way::TaskAndCall => Guarded::of(1).arm_by_call().await.unwrap(),
+        Way::CastByKey | Way::Once | Way::OnceByCast => arm_by_key(),
+    }
+}
+
+fn arm_by_key() {
+    Guarded::of(1).arm_for_key().unwrap();
+}
+
+/// Begins to tick unless a skipped field says that it does.
+#[derive(Default, Serialize, Deserialize)]
+struct Guarded {
+    ticks: u32,
+    starts: u32,
+    last_start: u32,
+    #[serde(skip)]
+    is_ticking: bool,
+}
+
+#[noex::server(entity, movable, protocol = "guarded bell")]
+impl Guarded {
+    fn init(_key: u64) -> Self {
+        Self::default()
+    }
+
+    #[call]
+    fn ensure(&mut self, way: Way, cx: &mut Context<Self>) {
+        if std::mem::replace(&mut self.is_ticking, true) {
+            return;
+        }
+        self.starts += 1;
+        match way {
+            Way::TaskAndCast | Way::TaskAndCall | Way::CastByKey => _ = cx.spawn(arm(way)),
+            Way::OnceByCast => Self::of(1).arm_once().unwrap(),
+            Way::Once => {
+                cx.cast_after(DELAY, GuardedCast::Tick { start: self.starts });
+            }
+        }
+    }
+
+    #[call]
+    fn set_once(&mut self, cx: &mut Context<Self>) {
+        self.is_ticking = true;
+        cx.cast_after(DELAY, GuardedCast::Tick { start: 0 });
+    }
+
+    #[cast]
+    fn arm_for_task(&self, cx: &mut Context<Self>) {
+        cx.cast_after(DELAY, GuardedCast::TickAndCast);
+    }
+
+    #[call]
+    fn arm_by_call(&self, cx: &mut Context<Self>) {
+        cx.cast_after(DELAY, GuardedCast::TickAndCall);
+    }
+
+    #[cast]
+    fn arm_for_key(&self, cx: &mut Context<Self>) {
+        cx.cast_after(DELAY, GuardedCast::TickByKey);
+    }
+
+    #[cast]
+    fn arm_once(&self, cx: &mut Context<Self>) {
+        cx.cast_after(DELAY, GuardedCast::Tick { start: self.starts });
+    }
+
+    #[cast]
+    const fn tick(&mut self, start: u32) {
+        self.last_start = start;
+        self.ticks += 1;
+    }
+
+    #[cast]
+    fn tick_and_cast(&mut self, cx: &mut Context<Self>) {
+        self.ticks += 1;
+        cx.spawn(arm(Way::TaskAndCast));
+    }
+
+    #[cast]
+    fn tick_and_call(&mut self, cx: &mut Context<Self>) {
+        self.ticks += 1;
+        cx.spawn(arm(Way::TaskAndCall));
+    }
+
+    #[cast]
+    fn tick_by_key(&mut self) {
+        self.ticks += 1;
+        arm_by_key();
+    }
+
+    #[call]
+    const fn ticks(&self) -> u32 {
+        self.ticks
+    }
+}
+
 #[derive(Clone, Copy)]
 enum Kind {
     Movable,
     Stored,
     Child,
     Restoring,
+    Guarded,
 }
 
 /// A cluster with servers of one kind. The node "d" makes the calls.
@@ -155,6 +270,7 @@ impl Bells {
         match self.kind {
             Kind::Movable => _ = net.run_on(node, Movable::host(())).await.unwrap(),
             Kind::Restoring => _ = net.run_on(node, Restoring::host(())).await.unwrap(),
+            Kind::Guarded => _ = net.run_on(node, Guarded::host(())).await.unwrap(),
             Kind::Stored => {
                 net.open_store(node).await.unwrap();
                 net.run_on(node, Stored::host(())).await.unwrap();
@@ -176,7 +292,7 @@ impl Bells {
     async fn set(&self, tone: u32) {
         let call = async {
             match self.kind {
-                Kind::Movable | Kind::Restoring => Movable::of(1).set(tone).await,
+                Kind::Movable | Kind::Restoring | Kind::Guarded => Movable::of(1).set(tone).await,
                 Kind::Stored => Stored::of(1).set(tone).await,
                 Kind::Child => Child::at(Global("children/bell")).set(tone).await,
             }
@@ -187,7 +303,7 @@ impl Bells {
     async fn take(&self) -> Vec<u32> {
         let call = async {
             match self.kind {
-                Kind::Movable | Kind::Restoring => Movable::of(1).take().await,
+                Kind::Movable | Kind::Restoring | Kind::Guarded => Movable::of(1).take().await,
                 Kind::Stored => Stored::of(1).take().await,
                 Kind::Child => Child::at(Global("children/bell")).take().await,
             }
@@ -293,4 +409,47 @@ async fn a_loop_that_a_skipped_field_guards_does_not_tick_twice() {
         sleep(DELAY * 3 + secs(1)).await;
         assert_eq!(net.run_on("d", bell.take()).await, Ok(vec![0; 3]));
     }
+}
+
+/// Moves a `Guarded` that has begun to tick, asks it to tick again, and returns the ticks of three
+/// periods.
+async fn ticks_after_move(bells: &Bells, way: Way) -> u32 {
+    let net = &bells.net;
+    sleep(secs(1)).await;
+    bells.deploy("a", "b").await;
+    net.run_on("d", Guarded::of(1).ensure(way)).await.unwrap();
+    sleep(DELAY * 3 + secs(1)).await;
+    net.run_on("d", Guarded::of(1).ticks()).await.unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c101_a_loop_through_plain_messages_does_not_tick_twice_after_a_move() {
+    for way in [Way::TaskAndCast, Way::TaskAndCall, Way::CastByKey] {
+        let (log, _guard) = Log::start();
+        let bells = Bells::start(Kind::Guarded).await;
+        let begin = async { Guarded::of(1).ensure(way).await };
+        bells.net.run_on("d", begin).await.unwrap();
+        assert_eq!(ticks_after_move(&bells, way).await, 3, "{way:?}");
+        assert_eq!(log.lines(LOST).len(), 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c101_a_guarded_timer_with_a_varying_field_fires_once_after_a_move() {
+    for way in [Way::Once, Way::OnceByCast] {
+        let bells = Bells::start(Kind::Guarded).await;
+        let begin = async { Guarded::of(1).ensure(way).await };
+        bells.net.run_on("d", begin).await.unwrap();
+        assert_eq!(ticks_after_move(&bells, way).await, 1, "{way:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_guarded_timer_replaces_a_moved_one_for_the_same_handler() {
+    let (log, _guard) = Log::start();
+    let bells = Bells::start(Kind::Guarded).await;
+    let begin = async { Guarded::of(1).set_once().await };
+    bells.net.run_on("d", begin).await.unwrap();
+    assert_eq!(ticks_after_move(&bells, Way::Once).await, 1);
+    assert_eq!(log.lines("cancelling the moved timers").len(), 1);
 }
