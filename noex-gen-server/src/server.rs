@@ -9,6 +9,8 @@ use noex_core::process::catch;
 use noex_core::{ExitReason, Pid, ReplyTo, Wire, report};
 
 use crate::calls::stats::{count_refused_cast, variant_name};
+use crate::durable::default_protocol::note_default_protocol;
+use crate::durable::is_durable;
 use crate::lifecycle::default_terminate::{DefaultTerminate, is_overridden};
 use crate::run::storage::Continues;
 use crate::run::warnings;
@@ -149,6 +151,14 @@ pub trait GenServer: Sized + Send + 'static {
     /// Whether the server may have casts. The store is not scanned for the messages of others.
     #[doc(hidden)]
     const HAS_CASTS: bool = true;
+
+    /// Whether some of its calls or casts are known not to be encodable.
+    #[doc(hidden)]
+    const HAS_LOCAL_MESSAGES: bool = false;
+
+    /// The parameters of the casts and the jobs of a durable server.
+    #[doc(hidden)]
+    const __PARAMETERS: &'static crate::durable::Parameters = &crate::durable::Parameters::NONE;
 
     /// The [names](Self::call_name) of the `&mut self` calls. Empty if the macro is not used.
     #[doc(hidden)]
@@ -379,10 +389,16 @@ pub trait GenServer: Sized + Send + 'static {
     /// type's path. Override this method to keep the wire format stable when you move the type to
     /// another module.
     ///
+    /// A [durable](StateCodec::durable) server must override it, or it fails to start, because its
+    /// states are stored under this name.
+    ///
     /// # Examples
     /// See [`Durable`](crate::Durable).
     #[must_use]
     fn protocol() -> &'static str {
+        if const { is_durable::<Self>() } {
+            note_default_protocol();
+        }
         type_name::<Self>()
     }
 

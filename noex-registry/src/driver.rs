@@ -211,8 +211,9 @@ impl Driver {
                     name,
                     holder,
                     is_item,
+                    refuses_calls,
                 } => {
-                    published.set_holder(&name, holder, is_item);
+                    published.set_holder(&name, holder, is_item, refuses_calls);
                     let machine = self.replica.machine();
                     let holder = || Some((machine.item_holder(&name)?, machine.holder(&name)?));
                     self.observers.notify(node, &name, holder);

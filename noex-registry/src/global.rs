@@ -149,7 +149,7 @@ impl<S: GenServer, N: AsRef<str>> Dest<S> for Global<N> {
         // stopping, or the name belongs to a child of a distributed supervisor (an item), which
         // will be restarted.
         let found = registry.find(&name);
-        if waits_for_sender(&node, &found) {
+        if found.refuses_calls || waits_for_sender(&node, &found) {
             return None;
         }
         if *error != CallError::Draining && !found.is_item && !found.is_awaited {
@@ -167,7 +167,13 @@ impl<S: GenServer, N: AsRef<str>> Dest<S> for Global<N> {
 
         let can_reconnect = matches!(error, CallError::NoConnection { .. });
         Some(Box::pin(async move {
-            let next = registry.holder_change(&name, refused_by);
+            let next = async {
+                tokio::select! {
+                    biased;
+                    () = registry.holder_change(&name, refused_by) => {}
+                    () = registry.published().refusal(&name) => {}
+                }
+            };
             if can_reconnect {
                 // If only the connection was lost, the holder may not change. In that case, call
                 // the same holder again after the delay.

@@ -50,6 +50,16 @@ impl NameKeeper {
         self.change(names, KeptChange::Expect(worker));
     }
 
+    /// Makes the calls of all nodes to `names` fail, until a process registers them.
+    pub fn refuse_calls(&self, names: Vec<Arc<str>>) {
+        self.change(names, KeptChange::RefuseCalls(true));
+    }
+
+    /// Lets the calls to `names` wait again.
+    pub fn hold_calls(&self, names: Vec<Arc<str>>) {
+        self.change(names, KeptChange::RefuseCalls(false));
+    }
+
     /// Releases names that no worker will use, and makes their waiting messages fail.
     pub fn retire(&self, node: &LocalNode, names: Vec<Arc<str>>) {
         self.change(names.clone(), KeptChange::Retire);

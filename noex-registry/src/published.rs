@@ -73,6 +73,8 @@ pub(crate) struct PublishedName {
     pub(crate) is_awaited: bool,
     /// Whether the name belongs to an item, or has done so last and is awaited.
     pub(crate) follows_item: bool,
+    /// Whether the next holder backs off, so that calls fail instead of waiting for it.
+    pub(crate) refuses_calls: bool,
     /// The node of the holder, or of the last one while the name is awaited.
     pub(crate) node: Option<Creation>,
 }
@@ -116,11 +118,18 @@ impl Published {
         }
     }
 
-    pub(crate) fn set_holder(&self, name: &Arc<str>, holder: Option<Pid>, is_item: bool) {
+    pub(crate) fn set_holder(
+        &self,
+        name: &Arc<str>,
+        holder: Option<Pid>,
+        is_item: bool,
+        refuses_calls: bool,
+    ) {
         if holder.is_some() || is_item || self.names.contains_key(name) {
             self.change(name, |name| {
                 name.holder = holder;
                 name.is_item = is_item;
+                name.refuses_calls = refuses_calls;
             });
         }
         self.name_waiters.notify(name);
@@ -176,6 +185,12 @@ impl Published {
                 None
             }
         };
+        self.name_waiters.wait_for(name, find).await;
+    }
+
+    /// Waits until calls to a name must fail, because its next holder backs off.
+    pub(crate) async fn refusal(&self, name: &str) {
+        let find = || self.find(name).refuses_calls.then_some(());
         self.name_waiters.wait_for(name, find).await;
     }
 

@@ -20,41 +20,30 @@ struct Refusals(Mutex<Vec<Arc<Entry>>>);
 #[derive(Debug)]
 struct Entry {
     names: Vec<Arc<str>>,
-    /// `None` for all callers of this node.
-    callers: Option<Blockers>,
+    callers: Blockers,
 }
 
 impl Refusal {
     /// Begins a refusal. The calls that already wait must be failed afterwards.
     #[must_use]
-    pub fn new(node: &LocalNode, names: Vec<Arc<str>>, callers: Option<Blockers>) -> Self {
+    pub fn new(node: &LocalNode, names: Vec<Arc<str>>, callers: Blockers) -> Self {
         let all = node.extension_or_default::<Refusals>();
         let entry = Arc::new(Entry { names, callers });
         all.0.lock().push(Arc::clone(&entry));
         Self { all, entry }
     }
 
-    /// Returns `true` if no caller of this node may wait for `name`.
-    #[must_use]
-    pub fn applies_to_all(node: &LocalNode, name: &str) -> bool {
-        Self::find(node, name, &|callers| callers.is_none())
-    }
-
     /// Returns `true` if the running code must not wait for `name`.
     pub(crate) fn applies(node: &LocalNode, name: &str) -> bool {
-        Self::find(node, name, &|callers| match callers {
-            Some(callers) => current_pid().is_some_and(|pid| callers.contains(node, pid)),
-            None => true,
-        })
-    }
-
-    fn find(node: &LocalNode, name: &str, matches: &dyn Fn(Option<&Blockers>) -> bool) -> bool {
         let Some(all) = node.extension::<Refusals>() else {
+            return false;
+        };
+        let Some(caller) = current_pid() else {
             return false;
         };
         let entries = all.0.lock();
         entries.iter().any(|entry| {
-            entry.names.iter().any(|own| **own == *name) && matches(entry.callers.as_ref())
+            entry.names.iter().any(|own| **own == *name) && entry.callers.contains(node, caller)
         })
     }
 }

@@ -366,6 +366,13 @@ impl Registry {
         }
     }
 
+    /// Returns `true` if calls to a name must fail, because its next holder backs off.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn refuses_calls(&self, name: &str) -> bool {
+        self.find(name).refuses_calls
+    }
+
     /// Returns the prospect of the standby that has made the reservation `own`, if any.
     pub(crate) fn prospect(&self, name: &str, own: Option<ClaimHistory>) -> Prospect {
         self.driver.lock().machine().prospect(name, own)

@@ -16,6 +16,7 @@ use noex_core::process::{Contained, FindError, current_pid, refuse};
 use noex_core::{CallError, Encoded, LocalNode, Pid, TraceContext, codec};
 use tokio::time::Instant;
 
+use crate::context::moving_timers;
 use crate::durable::is_wake_up;
 use crate::hosting::server_process::ServerProcess;
 use crate::run::request::{Plain, protocol_of};
@@ -390,6 +391,12 @@ impl Mail {
     #[must_use]
     pub const fn is_wake_up(&self) -> bool {
         matches!(&self.form, Form::Encoded(message) if is_wake_up(message.protocol))
+    }
+
+    /// Returns `true` for the cast with the timers that move with a state.
+    #[must_use]
+    pub const fn has_timers(&self) -> bool {
+        matches!(&self.form, Form::Encoded(message) if message.protocol == moving_timers::PROTOCOL)
     }
 
     /// Returns `true` if the sender was told that the message is queued.

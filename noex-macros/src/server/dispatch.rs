@@ -38,7 +38,9 @@ pub(crate) fn expand(server: &Server) -> TokenStream {
         super::events::constant(server).unwrap_or_default(),
         super::entity::key_codec(server),
         super::casts::has_casts(server),
+        super::local_messages::constant(server),
         super::casts::message_timeout(server),
+        super::parameters::constant(server),
     ];
 
     let allow_attribute = Server::allow_attribute();

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use noex_core::mailbox::Info;
 use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::stop_budget::StopMark;
-use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
+use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, report};
 use noex_durable::{Residences, States, Store, Urgency, Vacate};
 use noex_registry::{ItemHolder, NameKeeper, Registry};
 use noex_supervisor::parts::{Outages, PlacedSpec, Tasks};
@@ -58,6 +58,8 @@ pub(super) struct Children {
     pub(super) ended_early: EarlyExits,
     pub(super) outages: Outages,
     pub(super) listed: Listed,
+    /// The hosts that ignore the states of nested workers.
+    pub(super) hosts_without_worker_states: Vec<Creation>,
     /// What the placement has yet to learn.
     pub(super) inputs: VecDeque<plan::Input>,
     pub(super) tasks: Tasks,
@@ -132,6 +134,7 @@ impl Children {
             residences,
             children,
             items_by_pid: SortedMap::new(),
+            hosts_without_worker_states: Vec::new(),
             inputs: VecDeque::new(),
             is_stopping: false,
             leaving: None,
@@ -194,6 +197,12 @@ impl Servers for Children {
 
     fn is_dynamic(&self) -> bool {
         self.listed.factory.is_some()
+    }
+
+    fn host_ignores_worker_states(&mut self, host: Creation) {
+        if !self.hosts_without_worker_states.contains(&host) {
+            self.hosts_without_worker_states.push(host);
+        }
     }
 
     fn prepare(&mut self) -> Prepared {

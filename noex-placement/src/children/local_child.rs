@@ -58,6 +58,9 @@ struct Parcel {
     /// The movable workers without a global name, by their paths.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     unnamed: BTreeMap<Arc<str>, Unnamed>,
+    /// The names and paths of the workers in pools, each with the sizes of those pools.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pool_sizes: BTreeMap<Arc<str>, Vec<usize>>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -71,6 +74,7 @@ struct Unnamed {
 struct ArrivedWorker {
     state: Option<Bytes>,
     mail: Vec<Mail>,
+    pool_sizes: Vec<usize>,
 }
 
 /// A decoded [`Parcel`].
@@ -118,12 +122,16 @@ impl Arrival {
             let worker = ArrivedWorker {
                 state: parcel.worker_states.remove(&name),
                 mail: unpack_mail(node, mail),
+                pool_sizes: parcel.pool_sizes.remove(&name).unwrap_or_default(),
             };
             arrival.workers.insert(WorkerKey::Name(name), worker);
         }
         for (path, Unnamed { state, mail }) in parcel.unnamed {
-            let mail = unpack_mail(node, mail);
-            let worker = ArrivedWorker { state, mail };
+            let worker = ArrivedWorker {
+                state,
+                mail: unpack_mail(node, mail),
+                pool_sizes: parcel.pool_sizes.remove(&path).unwrap_or_default(),
+            };
             arrival.workers.insert(WorkerKey::Path(path), worker);
         }
         (arrival, Vec::new())
@@ -164,7 +172,8 @@ impl Arrival {
         }
         for (key, worker) in workers {
             let state = worker.state.map(State::encoded);
-            fill(&subtree.add_arrived(key), state, worker.mail);
+            let seat = subtree.add_arrived(key, worker.pool_sizes);
+            fill(&seat, state, worker.mail);
         }
         fill(seat, state, mail);
     }
@@ -253,6 +262,7 @@ impl LocalChild {
             workers,
             worker_states,
             unnamed,
+            pool_sizes: self.subtree.pool_sizes(),
         })
         .ok()
     }
@@ -381,6 +391,23 @@ impl LocalChild {
     pub(super) fn has_mail(&self) -> bool {
         let has_mail = |seat: &Seat| seat.lock().mail.iter().any(|mail| !mail.is_wake_up());
         !self.is_packed && self.seats().iter().any(has_mail)
+    }
+
+    /// Logs the states of the workers, after a host that ignores them has taken the child.
+    pub(super) fn report_ignored_states(&self, node: &LocalNode, item: &str) {
+        for (key, seat) in self.subtree.seats() {
+            if seat.lock().state.is_some() {
+                report!(
+                    warn,
+                    node,
+                    EventKind::StateLost,
+                    item,
+                    worker = key.as_str(),
+                    "state dropped: the next node runs noex 0.1, which starts a movable worker \
+                     from `init`"
+                );
+            }
+        }
     }
 
     /// Records that the last offer has failed.

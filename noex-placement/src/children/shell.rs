@@ -294,6 +294,11 @@ impl Children {
         let Some(local) = &mut child.local else {
             return;
         };
+        if let Fate::HandedOver(to) = fate
+            && self.hosts_without_worker_states.contains(&to)
+        {
+            local.report_ignored_states(&self.node, item);
+        }
         match fate {
             Fate::Refused => return local.unpack(),
             Fate::Unconfirmed(to) => {

@@ -10,7 +10,7 @@ use noex_core::sorted::SortedSet;
 use noex_core::{CallError, Creation, EventKind, LocalNode, Pid, Target, report, task};
 use noex_durable::Store;
 use noex_gen_server::mail::Mail;
-use noex_registry::{Detour, ItemHolder, ItemObserver, ItemRouter, Refusal, Registry};
+use noex_registry::{Detour, ItemHolder, ItemObserver, ItemRouter, Registry};
 use parking_lot::Mutex;
 
 use super::kept::Kept;
@@ -49,8 +49,8 @@ fn table_of(node: &LocalNode) -> &Courier<Names> {
         let courier = Courier::new(KeyedId::UNLISTED_PROTOCOL, "distributed children", names);
         if let Some(registry) = registry {
             registry.route_items(Arc::clone(&courier) as _);
-            let cleaner = RouteCleaner(Arc::downgrade(&courier));
-            registry.observe_items(String::new(), Arc::new(cleaner));
+            let watcher = RouteWatcher(Arc::downgrade(&courier));
+            registry.observe_items(String::new(), Arc::new(watcher));
         }
         courier
     });
@@ -156,16 +156,25 @@ impl ItemRouter for Courier<Names> {
     }
 }
 
-/// Lets the courier drop the route to a name without a claim, which may never be used again.
+/// Lets the courier drop the route to a name without a claim, which may never be used again, and fail
+/// the calls that wait for a name that refuses them.
 #[derive(Debug)]
-struct RouteCleaner(Weak<Courier<Names>>);
+struct RouteWatcher(Weak<Courier<Names>>);
 
-impl ItemObserver for RouteCleaner {
+impl ItemObserver for RouteWatcher {
     fn holder_changed(&self, node: &LocalNode, name: &str, holder: Option<(ItemHolder, Pid)>) {
-        if holder.is_none()
-            && let Some(courier) = self.0.upgrade()
-            && let Some(id) = id_of(name)
-            && courier.erased().route_state(&id) == RouteState::InUse
+        let Some(courier) = self.0.upgrade() else {
+            return;
+        };
+        let visited = if courier.seats.refuses_calls(name.as_bytes()) {
+            RouteState::HasMail
+        } else if holder.is_none() {
+            RouteState::InUse
+        } else {
+            return;
+        };
+        if let Some(id) = id_of(name)
+            && courier.erased().route_state(&id) == visited
         {
             courier.erased().visit_soon(node, Key::of(&id));
         }
@@ -181,13 +190,18 @@ impl Seats for Names {
         self.holder(slot, name) == Some(node.creation())
     }
 
-    fn before_call(&self, _: &Courier, node: &LocalNode, to: &KeyedId) -> Result<(), CallError> {
-        if self.whereis(&to.key.0).is_none()
-            && str::from_utf8(&to.key.0).is_ok_and(|name| Refusal::applies_to_all(node, name))
-        {
+    fn before_call(&self, _: &Courier, _: &LocalNode, to: &KeyedId) -> Result<(), CallError> {
+        if self.refuses_calls(&to.key.0) {
             return Err(CallError::NoProcess);
         }
         Ok(())
+    }
+
+    fn refuses_calls(&self, name: &[u8]) -> bool {
+        let Some(registry) = self.registry.upgrade() else {
+            return false;
+        };
+        str::from_utf8(name).is_ok_and(|name| registry.refuses_calls(name))
     }
 
     fn accept(&self, _: &Courier, node: &LocalNode, held: Held) -> Result<(), Box<Refused>> {

@@ -141,6 +141,11 @@ impl Courier {
             }
             Some(_) => flush.retry_at(Some(now + RETRY_DELAY)),
             None => {
+                if self.seats.refuses_calls(&item.key.0) {
+                    for queue in route.queues.values_mut() {
+                        queue.refuse_calls(&mut flush.failed);
+                    }
+                }
                 if let Err(error) = self.seats.await_holder(self, node, item) {
                     let all = route.queues.values_mut().flat_map(Queue::take);
                     flush.failed.extend(all.map(|held| (held, error.clone())));

@@ -103,6 +103,21 @@ impl Queue {
         withdrawn
     }
 
+    /// Removes the calls, which fail as not executed.
+    pub(super) fn refuse_calls(&mut self, failed: &mut Failed) {
+        // Each new cast causes a visit, which must not look at all earlier ones.
+        if self.sweep_at.take().is_none() {
+            return;
+        }
+        for held in self.take() {
+            if held.mail.is_call() {
+                failed.push((held, CallError::NoProcess));
+            } else {
+                self.push(held);
+            }
+        }
+    }
+
     /// Drops the wake-ups, so that a node that stops does not wait for them.
     pub(crate) fn drop_wake_ups(&mut self) {
         self.items.retain(|held| !held.mail.is_wake_up());

@@ -37,6 +37,11 @@ pub(crate) trait Seats: Send + Sync + 'static {
         Ok(())
     }
 
+    /// Returns `true` if the calls to an item without a holder fail, and only casts wait.
+    fn refuses_calls(&self, _name: &[u8]) -> bool {
+        false
+    }
+
     /// Takes a message for an item of this node.
     fn accept(&self, courier: &Courier, node: &LocalNode, held: Held) -> Result<(), Box<Refused>>;
 

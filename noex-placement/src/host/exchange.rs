@@ -65,6 +65,7 @@ impl DistributedSupervisor {
             stalled_lease,
             all_slots,
             is_dynamic,
+            takes_worker_states,
             content,
         } = message;
 
@@ -73,6 +74,9 @@ impl DistributedSupervisor {
         }
         self.hosts.set_heard(from);
 
+        if matches!(content, Content::Items(_)) && !takes_worker_states {
+            self.servers.host_ignores_worker_states(from);
+        }
         if let Some(lease) = stalled_lease {
             self.probe_for(from, lease, cx);
         }
@@ -198,6 +202,7 @@ impl DistributedSupervisor {
             },
             all_slots,
             is_dynamic: self.servers.is_dynamic(),
+            takes_worker_states: matches!(content, Content::Items(_)),
             content,
         };
 

@@ -27,6 +27,9 @@ pub struct HostMessage {
     /// list offers it nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_dynamic: bool,
+    /// Set with `Items` by a sender that takes the states of nested workers.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) takes_worker_states: bool,
     pub(super) content: Content,
 }
 

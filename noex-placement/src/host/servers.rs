@@ -53,6 +53,9 @@ pub(crate) trait Servers: Debug + Send {
         false
     }
 
+    /// Called for each other host that starts the nested workers of a tree without their states.
+    fn host_ignores_worker_states(&mut self, _host: Creation) {}
+
     /// Called once, before the host accepts items.
     fn prepare(&mut self) -> Prepared {
         Box::pin(ready(Ok(())))

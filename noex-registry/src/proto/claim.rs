@@ -141,6 +141,9 @@ pub(crate) struct Claim {
     /// Whether the item is a dynamic child that no other host will start again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) runs_once: bool,
+    /// Whether the worker of this kept name backs off, so that calls must not wait for it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) refuses_calls: bool,
 }
 
 impl Claim {
@@ -155,6 +158,7 @@ impl Claim {
             probation: Probation::New,
             losses: Losses::NONE,
             runs_once: false,
+            refuses_calls: false,
         }
     }
 
@@ -178,6 +182,7 @@ impl Claim {
             probation: Probation::New,
             losses: Losses::NONE,
             runs_once: false,
+            refuses_calls: false,
         }
     }
 

@@ -168,6 +168,8 @@ pub(crate) enum Output {
         /// Whether the name belongs to an item, which means that a distributed supervisor owns it
         /// and can restart its server.
         is_item: bool,
+        /// Whether calls fail, instead of waiting for the next holder.
+        refuses_calls: bool,
     },
     /// Publish whether a new holder of the name is expected, for example because the last holder's
     /// node is stopping.

@@ -551,6 +551,7 @@ impl Machine {
             .filter(|claim| is_reachable(claim) && !standing.has_predecessor)
             .and_then(|claim| claim.process());
         let is_item = winner.is_some_and(|claim| claim.host.is_some());
+        let refuses_calls = holder.is_none() && winner.is_some_and(|claim| claim.refuses_calls);
 
         if (is_item || was_item) && holder.is_none() && SlotName::parse(name).is_some() {
             // A slot is not called by its name, so only observers need to know of it.
@@ -560,6 +561,7 @@ impl Machine {
                 name,
                 holder,
                 is_item,
+                refuses_calls,
             });
         }
 
@@ -579,6 +581,7 @@ impl Machine {
             name: Arc::clone(name),
             holder,
             is_item,
+            refuses_calls,
         });
         if (holder.is_some() || is_finished) && self.name_handoff.holder_found(name) {
             self.set_awaited(name, false);

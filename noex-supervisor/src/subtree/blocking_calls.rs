@@ -13,9 +13,8 @@ use noex_core::{CallError, LocalNode};
 use noex_gen_server::ending::Seat;
 use noex_gen_server::mail::Mail;
 use noex_registry::Refusal;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
-use super::names::names_of;
 use super::{Branch, WorkerKey};
 use crate::tasks::Tasks;
 
@@ -53,50 +52,67 @@ impl Branch {
     /// Returns `None` if no call had to fail.
     fn check_calls(&self, node: &LocalNode) -> Option<Refusal> {
         let supervisor = self.line[0];
-        let keys = self.subtree.keys_behind(node, supervisor);
+        self.search_calls(node);
 
         // Finding the blockers is expensive, and most of the time no call waits.
-        let mut has_calls = false;
-        self.withdraw(&keys, &mut |mail| {
-            has_calls |= mail.is_call();
-            false
-        });
-        if !has_calls {
+        let keys = self.subtree.called_keys_behind(node, supervisor);
+        if keys.is_empty() {
             return None;
         }
 
         let blockers = Blockers::of(node, supervisor);
-        let calls = self.withdraw(&keys, &mut |mail| mail.is_call_of(node, &blockers));
+        let mut calls = Vec::new();
+        for (key, seat) in &keys {
+            calls.extend(self.withdraw(key, seat, &mut |mail| mail.is_call_of(node, &blockers)));
+        }
         if calls.is_empty() {
             return None;
         }
 
         // The handlers of the caller's other messages would probably fail in the same way.
         self.subtree.urge_all(node);
-        let names = names_of(keys.iter().map(|(key, _)| key));
-        let refusal = Refusal::new(node, names, Some(blockers));
+        let names = self.subtree.names_behind(node, supervisor);
+        let refusal = Refusal::new(node, names, blockers);
         for call in calls {
             call.fail(node, &CallError::NoProcess);
         }
         Some(refusal)
     }
 
-    /// Takes out those of the messages that wait for `keys` which are `wanted`.
+    /// Finds the workers for which calls wait, unless that was done a moment ago.
+    fn search_calls(&self, node: &LocalNode) {
+        let is_alive = |pid| node.is_alive(pid);
+        let Some(vacant) = self.subtree.begin_search(Instant::now(), &is_alive) else {
+            return;
+        };
+        let mut called = Vec::new();
+        for (key, seat) in vacant {
+            let mut has_calls = false;
+            self.withdraw(&key, &seat, &mut |mail| {
+                has_calls |= mail.is_call();
+                false
+            });
+            if has_calls {
+                called.push(key);
+            }
+        }
+        self.subtree.end_search(called);
+    }
+
+    /// Takes out those of the messages that wait for `key` which are `wanted`.
     fn withdraw(
         &self,
-        keys: &[(WorkerKey, Seat)],
+        key: &WorkerKey,
+        seat: &Seat,
         wanted: &mut dyn FnMut(&Mail) -> bool,
     ) -> Vec<Mail> {
-        let mut withdrawn = Vec::new();
-        for (key, seat) in keys {
-            let mut remains = seat.lock();
-            let mut waiting = Vec::from(mem::take(&mut remains.mail));
-            withdrawn.extend(waiting.extract_if(.., |mail| wanted(mail)));
-            remains.mail = waiting.into();
-            drop(remains);
-            if let WorkerKey::Name(name) = key {
-                withdrawn.extend(self.keeper.withdraw(name, wanted));
-            }
+        let mut remains = seat.lock();
+        let mut waiting = Vec::from(mem::take(&mut remains.mail));
+        let mut withdrawn = Vec::from_iter(waiting.extract_if(.., |mail| wanted(mail)));
+        remains.mail = waiting.into();
+        drop(remains);
+        if let WorkerKey::Name(name) = key {
+            withdrawn.extend(self.keeper.withdraw(name, wanted));
         }
         withdrawn
     }

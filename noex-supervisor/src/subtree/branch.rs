@@ -22,6 +22,10 @@ pub(crate) struct Branch {
     pub(super) path: Option<String>,
     /// The IDs of its children, if it has a path.
     pub(super) ids: Mutex<SortedMap<Pid, Arc<str>>>,
+    /// The sizes of the pools in which this supervisor or one of its ancestors is a partition.
+    pub(super) pool_sizes: Vec<usize>,
+    /// Those of its children that are partitions, each with the size of its pool.
+    pub(super) partitions: Mutex<SortedMap<Pid, usize>>,
     /// The last child that was stopped for a restart.
     restarted: Mutex<Option<Pid>>,
     all: Arc<Branches>,
@@ -54,6 +58,10 @@ impl Branch {
             [child] => above.path_of(child),
             [..] => None,
         };
+        let mut pool_sizes = above.pool_sizes.clone();
+        if let Some(child) = line.last() {
+            pool_sizes.extend(above.partitions.lock().get(child));
+        }
         line.extend(&above.line);
 
         let branch = Self {
@@ -62,6 +70,8 @@ impl Branch {
             line,
             path,
             ids: Mutex::default(),
+            pool_sizes,
+            partitions: Mutex::default(),
             restarted: Mutex::default(),
             all,
         };
@@ -94,6 +104,11 @@ impl Branch {
             child = *parent;
         }
         false
+    }
+
+    pub(super) fn forget_child(&self, child: Pid) {
+        self.ids.lock().remove(&child);
+        self.partitions.lock().remove(&child);
     }
 
     /// Returns the path of a `child` that is a supervisor.
@@ -146,6 +161,8 @@ impl Name for Root {
             line: vec![pid],
             path: None,
             ids: Mutex::default(),
+            pool_sizes: Vec::new(),
+            partitions: Mutex::default(),
             restarted: Mutex::default(),
             all: node.extension_or_default(),
         };

@@ -1,12 +1,13 @@
 //! `Subtree`: the workers below a distributed child, and the messages and states that wait for them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::mailbox::Info;
 use noex_core::sorted::{SortedMap, SortedSet};
+use noex_core::stop_budget::CHILD_BACKLOG_MAX;
 use noex_core::{CallError, EventKind, ExitReason, LocalNode, Pid, report};
 use noex_gen_server::ending::Seat;
 use noex_gen_server::mail::Mail;
@@ -17,6 +18,9 @@ use tokio::time::{Instant, timeout_at};
 
 /// How long workers have to exit after their supervisor was killed.
 const ORPHAN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The time between two searches for waiting calls, for each key. A search looks at all keys.
+const SEARCH_PAUSE: Duration = Duration::from_micros(5);
 
 /// What the host of a distributed child shares with the supervisors below that child.
 #[derive(Debug, Clone, Default)]
@@ -46,27 +50,36 @@ struct State {
     has_next_host: bool,
     /// When stopping workers leave the rest of their messages to the next node.
     backlog_deadline: Option<Instant>,
+    /// The same for the workers with messages that can't be encoded.
+    local_backlog_deadline: Option<Instant>,
     /// The workers that were asked to stop and can leave messages behind. Those that leave their
     /// state too have their exit reason.
     stopping: SortedMap<Pid, Option<ExitReason>>,
+    /// The keys for which the last search has found waiting calls.
+    called: Vec<WorkerKey>,
+    next_search: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
-struct Place {
+pub(super) struct Place {
     /// What the worker has left. Only the seat of its first key has anything.
-    seat: Seat,
+    pub(super) seat: Seat,
     /// The last process of the worker, followed by its ancestors up to the distributed child. Empty
     /// if the key has come from another node.
-    line: Vec<Pid>,
+    pub(super) line: Vec<Pid>,
+    /// The sizes of the pools in which the processes of the line are partitions, the outermost first.
+    pub(super) pool_sizes: Vec<usize>,
 }
 
 impl Subtree {
     /// Adds a key that has come from another node, and returns its seat.
     #[must_use]
-    pub fn add_arrived(&self, key: WorkerKey) -> Seat {
+    pub fn add_arrived(&self, key: WorkerKey, pool_sizes: Vec<usize>) -> Seat {
         let mut state = self.0.lock();
         state.unused.insert(key.clone());
-        state.places.entry(key).or_default().seat.clone()
+        let place = state.places.entry(key).or_default();
+        place.pool_sizes = pool_sizes;
+        place.seat.clone()
     }
 
     /// Claims all names before the distributed child starts.
@@ -76,6 +89,7 @@ impl Subtree {
         state.is_leaving = false;
         state.has_next_host = false;
         state.backlog_deadline = None;
+        state.local_backlog_deadline = None;
         let names = names_of(state.places.keys());
         drop(state);
         keeper.claim(names);
@@ -103,6 +117,8 @@ impl Subtree {
         let mut state = self.0.lock();
         state.is_leaving = true;
         state.backlog_deadline = backlog.map(|time| Instant::now() + time);
+        state.local_backlog_deadline =
+            backlog.map(|time| Instant::now() + time.max(CHILD_BACKLOG_MAX));
     }
 
     /// Returns each key with its seat.
@@ -113,6 +129,18 @@ impl Subtree {
             seats.push((key.clone(), place.seat.clone()));
         }
         seats
+    }
+
+    /// Returns the names and paths of the workers in pools, each with the sizes of those pools.
+    #[must_use]
+    pub fn pool_sizes(&self) -> BTreeMap<Arc<str>, Vec<usize>> {
+        let mut sizes = BTreeMap::new();
+        for (key, place) in &self.0.lock().places {
+            if !place.pool_sizes.is_empty() {
+                sizes.insert(key.as_str().into(), place.pool_sizes.clone());
+            }
+        }
+        sizes
     }
 
     /// Returns the running workers and their ancestors, the oldest first.
@@ -133,7 +161,7 @@ impl Subtree {
         for pid in orphans {
             let mut ended = node.ended(pid);
             if timeout_at(deadline, &mut ended).await.is_err() {
-                node.count_overdue_kills(1);
+                node.count_overdue_kill(pid);
                 node.end_process(pid, ExitReason::Killed);
                 // Code that never yields must not keep the tree down.
                 let _has_ended = timeout_at(deadline + ORPHAN_TIMEOUT, ended).await;
@@ -141,22 +169,16 @@ impl Subtree {
         }
     }
 
-    /// Gives a key to the first process of `line`, and returns the seat that it had before. Returns
-    /// `None` if another running worker has the key.
-    pub(super) fn take(
-        &self,
-        node: &LocalNode,
-        key: &WorkerKey,
-        line: Vec<Pid>,
-        seat: Seat,
-    ) -> Option<Seat> {
+    /// Gives a key to a new process, and returns the place that it had before. Returns `None` if
+    /// another running worker has the key.
+    pub(super) fn take(&self, node: &LocalNode, key: &WorkerKey, place: Place) -> Option<Place> {
         let mut state = self.0.lock();
         if !state.unused.remove(key) && state.worker(key).is_some_and(|pid| node.is_alive(pid)) {
             return None;
         }
-        let previous = state.places.insert(key.clone(), Place { seat, line });
+        let previous = state.places.insert(key.clone(), place);
         drop(state);
-        Some(previous.unwrap_or_default().seat)
+        Some(previous.unwrap_or_default())
     }
 
     /// Marks those of `keys` as unused that the process `worker` has had last.
@@ -213,22 +235,59 @@ impl Subtree {
         orphans
     }
 
-    /// Returns the keys without a process that can't get one before `supervisor` continues, each
-    /// with its seat.
-    pub(super) fn keys_behind(&self, node: &LocalNode, supervisor: Pid) -> Vec<(WorkerKey, Seat)> {
-        let state = self.0.lock();
+    /// Returns the keys without a process, each with its seat, if a search for waiting calls is due.
+    /// All supervisors of the tree share the searches, which become rarer as the tree grows.
+    pub(super) fn begin_search(
+        &self,
+        now: Instant,
+        is_alive: &dyn Fn(Pid) -> bool,
+    ) -> Option<Vec<(WorkerKey, Seat)>> {
+        let mut state = self.0.lock();
+        if state.next_search.is_some_and(|due| now < due) {
+            return None;
+        }
+        let count = u32::try_from(state.places.len()).unwrap_or(u32::MAX);
+        state.next_search = Some(now + SEARCH_PAUSE * count);
+
         let mut keys = Vec::new();
         for (key, place) in &state.places {
-            let is_behind = match place.line.iter().position(|pid| node.is_alive(*pid)) {
-                Some(0) => false,
-                Some(nearest) => state.is_leaving || place.line[nearest] == supervisor,
-                None => true,
-            };
-            if is_behind {
+            if !place.line.first().is_some_and(|pid| is_alive(*pid)) {
+                keys.push((key.clone(), place.seat.clone()));
+            }
+        }
+        Some(keys)
+    }
+
+    /// Records the keys for which a search has found waiting calls.
+    pub(super) fn end_search(&self, called: Vec<WorkerKey>) {
+        self.0.lock().called = called;
+    }
+
+    /// Returns those of the keys with waiting calls that can't get a process before `supervisor`
+    /// continues, each with its seat.
+    pub(super) fn called_keys_behind(
+        &self,
+        node: &LocalNode,
+        supervisor: Pid,
+    ) -> Vec<(WorkerKey, Seat)> {
+        let state = self.0.lock();
+        let mut keys = Vec::new();
+        for key in &state.called {
+            if let Some(place) = state.places.get(key)
+                && state.is_behind(node, place, supervisor)
+            {
                 keys.push((key.clone(), place.seat.clone()));
             }
         }
         keys
+    }
+
+    /// Returns the names that can't get a process before `supervisor` continues.
+    pub(super) fn names_behind(&self, node: &LocalNode, supervisor: Pid) -> Vec<Arc<str>> {
+        let state = self.0.lock();
+        let places = state.places.iter();
+        let behind = places.filter(|(_, place)| state.is_behind(node, place, supervisor));
+        names_of(behind.map(|(key, _)| key))
     }
 
     /// Returns the exit reason of a movable worker that is stopped now, if its next process should
@@ -281,6 +340,10 @@ impl Subtree {
     pub(super) fn backlog_deadline(&self) -> Option<Instant> {
         self.0.lock().backlog_deadline
     }
+
+    pub(super) fn local_backlog_deadline(&self) -> Option<Instant> {
+        self.0.lock().local_backlog_deadline
+    }
 }
 
 impl WorkerKey {
@@ -296,6 +359,14 @@ impl WorkerKey {
 impl State {
     fn worker(&self, key: &WorkerKey) -> Option<Pid> {
         self.places.get(key)?.line.first().copied()
+    }
+
+    fn is_behind(&self, node: &LocalNode, place: &Place, supervisor: Pid) -> bool {
+        match place.line.iter().position(|pid| node.is_alive(*pid)) {
+            Some(0) => false,
+            Some(nearest) => self.is_leaving || place.line[nearest] == supervisor,
+            None => true,
+        }
     }
 }
 
@@ -344,5 +415,28 @@ pub(super) fn clear_seat(node: &LocalNode, keeper: &NameKeeper, key: &WorkerKey,
     }
     for mail in mail {
         mail.fail(node, &CallError::NoProcess);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn contract_c101_slow_starts_in_a_large_tree_do_not_each_look_at_all_workers() {
+        const STARTS: u32 = 5_000;
+        let subtree = Subtree::default();
+        let began = Instant::now();
+        let mut looks = 0;
+        for number in 0..STARTS {
+            let key = WorkerKey::Name(number.to_string().into());
+            let _seat = subtree.add_arrived(key, Vec::new());
+            let now = began + Duration::from_millis(1) * number;
+            if let Some(keys) = subtree.begin_search(now, &|_| false) {
+                looks += keys.len();
+            }
+        }
+        // That is 200 for each millisecond, however large the tree is.
+        assert!((1..=201 * STARTS as usize).contains(&looks), "{looks}");
     }
 }

@@ -15,11 +15,10 @@ use noex_gen_server::ending::Seat;
 use noex_gen_server::mail::{Mail, take_unstarted};
 use noex_gen_server::moving::{stop_request, wait_request};
 use noex_gen_server::{GenServer, Name, Start};
-use noex_registry::Refusal;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::names::{clear_seat, names_of};
+use super::names::{Place, clear_seat, names_of};
 use super::{Branch, Subtree, WorkerKey};
 use crate::Shutdown;
 
@@ -32,6 +31,8 @@ pub(crate) struct Worker {
     node: LocalNode,
     branch: Arc<Branch>,
     id: Arc<str>,
+    /// The number of partitions, if the child that starts is one of a `PartitionSupervisor`.
+    pub(crate) pool_size: Option<usize>,
     /// `None` unless the child is a local server.
     last: Arc<Mutex<Option<LastProcess>>>,
 }
@@ -49,8 +50,10 @@ struct LastProcess {
     has_arrived: bool,
     /// Whether its supervisor has begun to stop it.
     is_stopping: bool,
-    /// Set while the child backs off.
-    refusal: Option<Refusal>,
+    /// Whether the child backs off.
+    refuses_calls: bool,
+    /// Whether some of its messages can't be encoded.
+    has_local_messages: bool,
 }
 
 impl Worker {
@@ -59,6 +62,7 @@ impl Worker {
             node: node.clone(),
             branch: Arc::clone(branch),
             id: Arc::clone(id),
+            pool_size: None,
             last: Arc::default(),
         }
     }
@@ -93,16 +97,17 @@ impl Worker {
         self.node.post_urgent(pid, wait_request(Some(deadline)));
     }
 
-    /// Fails the calls of this node to the child's global names, until it starts again.
+    /// Fails the calls to the child's global names, until it starts again.
     pub(crate) fn refuse_calls(&self) {
         let mut guard = self.last.lock();
         let Some(last) = guard.as_mut().filter(|last| last.has_names()) else {
             return;
         };
         let names = names_of(last.keys.iter());
-        last.refusal = Some(Refusal::new(&self.node, names.clone(), None));
+        last.refuses_calls = true;
         drop(guard);
 
+        self.branch.keeper.refuse_calls(names.clone());
         for name in names {
             for call in self
                 .branch
@@ -122,7 +127,10 @@ impl Worker {
     /// Leaves the names and messages to the subtree. Returns the last process that had them.
     pub(crate) fn leave(&self, mailbox: &KeptMailbox) -> Option<Pid> {
         let last = self.last.lock().take()?;
-        self.branch.ids.lock().remove(&last.pid);
+        self.branch.forget_child(last.pid);
+        if last.refuses_calls {
+            self.branch.keeper.hold_calls(names_of(last.keys.iter()));
+        }
         // One that waits for its restart has already lost its state.
         if last.is_stopping || mailbox.unstarted().is_none() {
             self.report_lost_state(&last);
@@ -150,12 +158,15 @@ impl Worker {
     /// If a later process gets the mailbox, returns until when this one may handle its messages.
     /// Without a global name, the senders can't follow the worker, so it handles all of them.
     pub(crate) fn backlog_deadline(&self) -> Option<Instant> {
-        let pid = match &*self.last.lock() {
-            Some(last) if last.has_names() => last.pid,
+        let (pid, has_local_messages) = match &*self.last.lock() {
+            Some(last) if last.has_names() => (last.pid, last.has_local_messages),
             Some(_) | None => return None,
         };
         if self.branch.is_restarted(&self.node, pid) {
             return Some(Instant::now());
+        }
+        if has_local_messages {
+            return self.branch.subtree.local_backlog_deadline();
         }
         self.branch.subtree.backlog_deadline()
     }
@@ -220,6 +231,7 @@ impl NestedStart {
             },
             start.own_seat(),
             take_unstarted::<S>,
+            S::HAS_LOCAL_MESSAGES,
         );
         let vacancy = entrance.vacancy();
         (start.first_name(entrance), vacancy)
@@ -235,6 +247,7 @@ struct Entrance {
     seat: Option<Seat>,
     take_mail: TakeMail,
     is_movable: bool,
+    has_local_messages: bool,
 }
 
 impl Entrance {
@@ -245,6 +258,7 @@ impl Entrance {
         movable: Option<&str>,
         seat: Option<Seat>,
         take_mail: TakeMail,
+        has_local_messages: bool,
     ) -> Self {
         let mut keys = Vec::from_iter(names.into_iter().map(WorkerKey::Name));
         if keys.is_empty()
@@ -260,6 +274,7 @@ impl Entrance {
             keys,
             take_mail,
             is_movable: movable.is_some(),
+            has_local_messages,
         }
     }
 
@@ -278,6 +293,8 @@ impl Entrance {
     fn take_keys(&self, process: &mut LastProcess, seat: &Seat) -> Vec<Mail> {
         let Worker { node, branch, .. } = &self.worker;
         let line = [&[process.pid], branch.line.as_slice()].concat();
+        let mut pool_sizes = branch.pool_sizes.clone();
+        pool_sizes.extend(self.worker.pool_size);
         let mut mail = Vec::new();
         for key in &self.keys {
             let own = if process.keys.is_empty() {
@@ -285,9 +302,18 @@ impl Entrance {
             } else {
                 Seat::default()
             };
-            let Some(previous) = branch.subtree.take(node, key, line.clone(), own) else {
+            let place = Place {
+                seat: own,
+                line: line.clone(),
+                pool_sizes: pool_sizes.clone(),
+            };
+            let Some(previous) = branch.subtree.take(node, key, place) else {
                 continue;
             };
+            if previous.pool_sizes != pool_sizes {
+                self.drop_other_partition(key, &previous.seat);
+            }
+            let previous = previous.seat;
             process.keys.push(key.clone());
             process.seat = Some(seat.clone());
 
@@ -300,6 +326,29 @@ impl Entrance {
             clear_seat(node, &branch.keeper, key, &previous);
         }
         mail
+    }
+
+    /// Drops what the worker with the same number in a pool of another size has left, because it was
+    /// responsible for other keys. The messages to a global name stay.
+    fn drop_other_partition(&self, key: &WorkerKey, seat: &Seat) {
+        let Worker { node, branch, .. } = &self.worker;
+        let state = seat.lock().state.take();
+        if state.is_some() {
+            seat.lock().mail.retain(|mail| !mail.has_timers());
+            let item = branch.keeper.item();
+            report!(
+                warn,
+                node,
+                EventKind::StateLost,
+                item,
+                worker = key.as_str(),
+                "state dropped: its pool had another number of partitions, so the worker starts \
+                 from `init`; set the same `partitions` on all nodes"
+            );
+        }
+        if let WorkerKey::Path(_) = key {
+            clear_seat(node, &branch.keeper, key, seat);
+        }
     }
 }
 
@@ -315,6 +364,9 @@ impl Name for Entrance {
         if branch.path.is_some() {
             branch.ids.lock().insert(pid, Arc::clone(id));
         }
+        if let Some(size) = self.worker.pool_size {
+            branch.partitions.lock().insert(pid, size);
+        }
 
         let mut process = LastProcess {
             pid,
@@ -324,7 +376,8 @@ impl Name for Entrance {
             is_movable: self.is_movable,
             has_arrived: false,
             is_stopping: false,
-            refusal: None,
+            refuses_calls: false,
+            has_local_messages: self.has_local_messages,
         };
         let waiting = match &self.seat {
             Some(seat) => self.take_keys(&mut process, seat),
@@ -338,7 +391,7 @@ impl Name for Entrance {
         // The closure of the child can choose other names for each start.
         let previous = last.lock().replace(process);
         if let Some(previous) = previous {
-            branch.ids.lock().remove(&previous.pid);
+            branch.forget_child(previous.pid);
             branch.subtree.set_unused(&previous.keys, previous.pid);
             self.worker.retire_keys_of(previous.pid);
         }

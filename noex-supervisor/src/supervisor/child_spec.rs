@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use noex_core::process::{Contained, KeptMailbox, catch};
 use noex_core::{CallError, ExitReason, LocalNode, NameError, Pid, current_pid};
-use noex_gen_server::durable::format_of;
+use noex_gen_server::durable::{ServerType, format_of, server_type_of};
 use noex_gen_server::ending::Seat;
 use noex_gen_server::moving::State;
 use noex_gen_server::task::{Task, TaskOutput};
@@ -69,6 +69,8 @@ pub struct Movable {
     pub format: Option<u32>,
     /// Returns the protocol name of the child.
     pub protocol: fn() -> &'static str,
+    /// Returns what the child declares, if it is durable.
+    pub server_type: Option<fn() -> ServerType>,
 }
 
 impl Movable {
@@ -78,6 +80,7 @@ impl Movable {
                 decode: State::decode::<S>,
                 format: format_of::<S>(),
                 protocol: S::protocol,
+                server_type: const { server_type_of::<S>() },
             }),
             None => None,
         }
@@ -320,6 +323,19 @@ impl ChildSpec {
     pub(super) fn of_supervisor(mut self) -> Self {
         self.kind = ChildKind::Supervisor;
         self.shutdown(Shutdown::Unlimited)
+    }
+
+    /// Marks the child as a partition, so that it gets no state from a pool of another size.
+    pub(super) fn in_pool(mut self, size: usize) -> Self {
+        if let Some(start) = self.start.take() {
+            self.start = Some(Arc::new(move |parent, mut given| {
+                if let Given::Nested(nested) = &mut given {
+                    nested.worker.pool_size = Some(size);
+                }
+                start(parent, given)
+            }));
+        }
+        self
     }
 
     /// Sets the child's restart policy.

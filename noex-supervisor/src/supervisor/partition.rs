@@ -163,6 +163,7 @@ impl PartitionSupervisor {
     ) -> impl Iterator<Item = ChildSpec> {
         NextFree::register::<S>();
         let start = Arc::new(start);
+        let size = self.partitions.len();
         self.partitions
             .iter()
             .enumerate()
@@ -170,7 +171,7 @@ impl PartitionSupervisor {
                 let id = Arc::clone(name);
                 let name = Arc::clone(name);
                 let start = Arc::clone(&start);
-                ChildSpec::new(id, move || start(number).name(name.to_string()))
+                ChildSpec::new(id, move || start(number).name(name.to_string())).in_pool(size)
             })
     }
 

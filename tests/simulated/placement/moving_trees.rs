@@ -4,8 +4,9 @@
 
 use std::sync::Arc;
 
+use noex::gen_server::NodeLocal;
 use noex::prelude::*;
-use noex::supervisor::{RestartDelay, SupervisorBuilder};
+use noex::supervisor::{PartitionSupervisor, RestartDelay, SupervisorBuilder};
 use noex::testing::{TestCluster, cluster};
 use noex_core::EventKind;
 use parking_lot::Mutex;
@@ -43,6 +44,22 @@ impl Counter {
     #[call]
     const fn total(&self) -> u32 {
         self.0
+    }
+}
+
+/// Has a cast that can't be encoded.
+struct Doer;
+
+#[noex::server]
+impl Doer {
+    const fn init() -> Self {
+        Self
+    }
+
+    #[cast]
+    async fn count(&self, done: NodeLocal<Arc<Mutex<u32>>>) {
+        sleep(millis(10)).await;
+        *done.lock() += 1;
     }
 }
 
@@ -340,7 +357,7 @@ async fn contract_c101_a_worker_that_needs_a_later_sibling_fails_one_call_and_ke
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_siblings_of_a_worker_that_backs_off_do_not_wait_for_it() {
+async fn contract_c101_no_node_waits_for_a_worker_that_backs_off() {
     let ward = Arc::<Ward>::default();
     let delay = RestartDelay {
         first: secs(20),
@@ -353,15 +370,93 @@ async fn the_siblings_of_a_worker_that_backs_off_do_not_wait_for_it() {
         .unwrap();
     sleep(secs(1)).await;
 
-    let call = || net.run_on("b", async { Global("fragile").node_name().await });
-    let began = Instant::now();
-    assert_eq!(call().await, Err(CallError::NoProcess));
-    assert!(began.elapsed() < millis(100));
-    net.run_on("b", async { Global("fragile").note(7) })
-        .await
-        .unwrap();
+    let call = |node| net.run_on(node, async { Global("fragile").node_name().await });
+    for (node, note) in [("b", 7), ("a", 8), ("c", 9)] {
+        let began = Instant::now();
+        assert_eq!(call(node).await, Err(CallError::NoProcess));
+        assert!(began.elapsed() < millis(100));
+        let cast = async { Global("fragile").note(note) };
+        net.run_on(node, cast).await.unwrap();
+    }
 
     sleep(secs(20)).await;
-    assert_eq!(call().await.unwrap(), "b");
-    assert_eq!(ward.notes(), [7]);
+    for node in ["a", "b"] {
+        assert_eq!(call(node).await.unwrap(), "b");
+    }
+    let mut notes = ward.notes();
+    notes.sort_unstable();
+    assert_eq!(notes, [7, 8, 9]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_that_is_under_way_fails_when_its_worker_begins_to_back_off() {
+    let ward = Arc::<Ward>::default();
+    let net = deploy(&Supervisor::builder().child(fragile(&ward))).await;
+    sleep(secs(10)).await;
+    ward.set(&["b"], BROKEN);
+
+    let began = Instant::now();
+    let call = async {
+        Global("fragile").crash().unwrap();
+        Global("fragile").node_name().await
+    };
+    assert_eq!(net.run_on("a", call).await, Err(CallError::NoProcess));
+    assert!(began.elapsed() < millis(500), "{:?}", began.elapsed());
+}
+
+/// A tree with three pools: of workers, of workers with global names, and of supervisors.
+fn pools(size: usize) -> SupervisorBuilder {
+    let pool = |name| PartitionSupervisor::new(name).partitions(size.try_into().unwrap());
+    let plain = pool("plain").builder(|_| Counter::start(()));
+    let named =
+        pool("named").builder(|number| Counter::start(()).name(Global(format!("far.{number}"))));
+    let deep = pool("deep").builder_of_supervisors(|number| {
+        let start = move || Counter::start(()).name(format!("below.{number}"));
+        let worker = ChildSpec::new("counter", start);
+        Supervisor::builder().child(worker).start()
+    });
+    Supervisor::builder()
+        .child(supervisor("plain", plain))
+        .child(supervisor("named", named))
+        .child(supervisor("deep", deep))
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c101_the_states_of_a_pool_only_move_to_a_pool_of_the_same_size() {
+    const WORKERS: [&str; 3] = ["plain.1", "named.1", "below.1"];
+    for (size, expected, lost) in [(3, 5, 0), (2, 0, 9), (4, 0, 9)] {
+        let net = cluster(1).await;
+        host(&net, "b", &pools(3)).await;
+        host(&net, "c", &pools(size)).await;
+        for name in WORKERS {
+            add(&net, "b", Counter::at(name), 4).await;
+            let timer = async { Counter::at(name).add_later(secs(5)) };
+            net.run_on("b", timer).await.unwrap();
+        }
+        assert_eq!(stop(&net, "b").await, 0);
+
+        sleep(secs(10)).await;
+        for name in WORKERS {
+            let total = total(&net, "c", Counter::at(name)).await;
+            assert_eq!(total, expected, "{name} of {size}");
+        }
+        let logged = net.node("c").local().event_count(EventKind::StateLost);
+        assert_eq!(logged, lost);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c101_a_worker_has_5_s_for_messages_that_can_not_move() {
+    let doer = ChildSpec::new("doer", || Doer::start(()).name(Global("doer")));
+    let net = deploy(&Supervisor::builder().child(doer)).await;
+    let done = Arc::<Mutex<u32>>::default();
+    let casts = async {
+        for _ in 0..400 {
+            let done = NodeLocal(Arc::clone(&done));
+            Doer::at(Global("doer")).count(done).unwrap();
+        }
+    };
+    net.run_on("b", casts).await;
+    net.stop("b").await;
+    assert_eq!(*done.lock(), 400);
 }

@@ -20,6 +20,8 @@ pub(crate) enum KeptChange {
     Claim,
     /// The item keeps the names if this process registers them.
     Expect(Pid),
+    /// Whether calls to the names fail while they have no process. The next process ends that.
+    RefuseCalls(bool),
     /// Make messages to the names fail, and let any process take them.
     Retire,
     /// Remove the claims of the names if they are still retired.
@@ -85,6 +87,17 @@ impl Machine {
             KeptChange::Expect(pid) => {
                 self.watch(pid);
                 self.kept_names.workers.insert(pid, Worker { item, names });
+            }
+            KeptChange::RefuseCalls(refuses_calls) => {
+                for name in names {
+                    if self.kept_names.is_kept_by(&item, &name)
+                        && let Some(mut claim) = self.table.claim(&name, self.me).copied()
+                        && claim.refuses_calls != refuses_calls
+                    {
+                        claim.refuses_calls = refuses_calls;
+                        self.add_local(Entry::Claim { name, claim });
+                    }
+                }
             }
             KeptChange::Retire => {
                 for name in names {
