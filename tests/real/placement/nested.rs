@@ -7,7 +7,7 @@ use std::time::Duration;
 use noex_testkit::{NodeCommand, PostgresServer, Process, eventually_within, example, free_port};
 use rustix::process::Signal;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A client, and the hosts that have replaced each other.
 pub(crate) struct Deployment {
@@ -19,6 +19,10 @@ pub(crate) struct Deployment {
 
 impl Deployment {
     pub(crate) fn start(client: &Path, host: &Path, store: Option<String>) -> Self {
+        Self::with_task(client, host, "nested-host", store)
+    }
+
+    pub(crate) fn with_task(client: &Path, host: &Path, task: &str, store: Option<String>) -> Self {
         let port = free_port();
         let client = run(&node(client, "client", "nested-send").port(port));
         let mut deployment = Self {
@@ -27,7 +31,7 @@ impl Deployment {
             store,
             hosts: Vec::new(),
         };
-        deployment.add_host(host, "nested-host", 0);
+        deployment.add_host(host, task, 0);
         deployment.command("find");
         deployment.command("ping");
         deployment
@@ -83,33 +87,45 @@ impl Deployment {
         self.client.read_line(TIMEOUT).unwrap().parse().unwrap()
     }
 
+    /// Returns the numbers of the casts that the hosts have handled so far.
+    pub(crate) fn handled(&self) -> Vec<usize> {
+        let mut numbers = Vec::new();
+        for host in &self.hosts {
+            for line in host.output().lines_with(&["handled"]) {
+                numbers.push(line["handled ".len()..].parse().unwrap());
+            }
+        }
+        numbers
+    }
+
+    /// Waits until the host before the newest one has logged the lost state of the worker `back`.
+    pub(crate) async fn check_lost_state(&self) {
+        let log = self.hosts[self.hosts.len() - 2].log();
+        let is_logged = async || {
+            !log.lines_with(&["state_lost", "trees/shop", "back"])
+                .is_empty()
+        };
+        eventually_within(TIMEOUT, "the lost state is logged", is_logged).await;
+    }
+
     /// Checks that the hosts handle each of the casts once, and in order.
     pub(crate) async fn check(&self, sent: usize) {
-        let handled = || -> Vec<String> {
-            let hosts = self.hosts.iter();
-            hosts
-                .flat_map(|host| host.output().lines_with(&["handled"]))
-                .collect()
-        };
         eventually_within(TIMEOUT, "all casts are handled", async || {
-            handled().len() >= sent
+            self.handled().len() >= sent
         })
         .await;
-        let expected: Vec<_> = (0..sent)
-            .map(|number| format!("handled {number}"))
-            .collect();
-        assert_eq!(handled(), expected);
+        assert_eq!(self.handled(), Vec::from_iter(0..sent));
     }
 }
 
-fn node(program: &Path, name: &str, task: &str) -> NodeCommand {
+pub(crate) fn node(program: &Path, name: &str, task: &str) -> NodeCommand {
     NodeCommand::new(program, name)
         .heartbeat_interval(Duration::from_secs(5))
         .log("warn")
         .variable("RELEASE_TASK", task)
 }
 
-fn run(node: &NodeCommand) -> Process {
+pub(crate) fn run(node: &NodeCommand) -> Process {
     let process = node.spawn();
     assert_eq!(process.read_line(TIMEOUT).unwrap(), "running");
     process

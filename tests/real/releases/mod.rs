@@ -10,6 +10,7 @@ mod upgrade;
 mod copies;
 mod shares;
 mod nested;
+mod moving_timers;
 mod idle_session;
 mod secrets;
 mod publishing;

@@ -55,3 +55,41 @@ async fn a_nested_backlog_reaches_a_host_of_another_release_that_joins_during_th
         }
     }
 }
+
+#[tokio::test]
+#[ignore = "takes long, and needs the latest release: `scripts/releases.sh node`"]
+async fn contract_c101_a_tree_moves_to_the_latest_release_and_back_and_logs_its_lost_states() {
+    let old = Release::latest().program().path;
+    let new = Program::current().path;
+
+    // The second task lacks the option with which that release keeps names and mailboxes.
+    for (task, client) in [("nested-host", &new), ("nested-host-plain", &old)] {
+        let mut deployment = Deployment::with_task(client, &new, task, None);
+
+        deployment.add_host(&new, task, 0);
+        let sent = deployment.command("backlog");
+        deployment.stop_old_host().await;
+        deployment.check(sent).await;
+        assert_eq!(deployment.command("printed"), sent);
+
+        deployment.add_host(&old, task, 0);
+        let sent = deployment.command("backlog");
+        deployment.stop_old_host().await;
+        deployment.check(sent).await;
+        deployment.check_lost_state().await;
+
+        deployment.add_host(&new, task, 0);
+        let sent = deployment.command("backlog");
+        deployment.stop_old_host().await;
+        deployment.check_lost_state().await;
+        deployment.command("find");
+        deployment.command("ping");
+        if task == "nested-host" {
+            deployment.check(sent).await;
+        } else {
+            // That release drops the backlog, also in a move to one of its own nodes.
+            let handled = deployment.handled();
+            assert!(handled.is_sorted_by(|one, next| one < next), "{handled:?}");
+        }
+    }
+}

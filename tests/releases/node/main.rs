@@ -35,6 +35,8 @@ mod load;
 mod echo;
 #[path = "nested.rs"]
 mod nested;
+#[path = "bells.rs"]
+mod bells;
 #[path = "mirror.rs"]
 mod mirror;
 #[path = "exactly_once.rs"]
@@ -66,7 +68,9 @@ pub(crate) async fn main() -> Result<(), Box<dyn Error>> {
             "use-diaries" => diaries::check().await?,
             "write-gradual-resume" => gradual_resume::write().await?,
             "echo" => echo::serve().await?,
-            "nested-host" => nested::host().await?,
+            "nested-host" => nested::host(true).await?,
+            "nested-host-plain" => nested::host(false).await?,
+            "bells" => bells::host().await?,
             "nested-send" => nested::send().await?,
             "remote-children-supervise" => remote_children::supervise().await?,
             "mirror" => mirror::serve().await?,

@@ -25,13 +25,15 @@ trait WithoutOption: Sized {
 impl WithoutOption for SupervisorBuilder {}
 
 #[derive(Serialize, Deserialize)]
-struct Stage;
+struct Stage {
+    printed: u32,
+}
 
 #[noex::server(movable, protocol = "release-stage")]
 impl Stage {
     async fn init(time: Duration) -> Self {
         sleep(time).await;
-        Self
+        Self { printed: 0 }
     }
 
     #[cast]
@@ -41,8 +43,14 @@ impl Stage {
     }
 
     #[call]
-    fn print(&self, number: u32) {
+    fn print(&mut self, number: u32) {
+        self.printed += 1;
         println!("handled {number}");
+    }
+
+    #[call]
+    const fn printed(&self) -> u32 {
+        self.printed
     }
 
     #[cast]
@@ -60,20 +68,23 @@ impl Stage {
 }
 
 /// Hosts the tree. `SIBLING_MILLIS` is the time for which a worker before `front` starts.
-pub(super) async fn host() -> Result<(), Box<dyn Error>> {
+pub(super) async fn host(has_option: bool) -> Result<(), Box<dyn Error>> {
     let sibling_time = Duration::from_millis(std::env::var("SIBLING_MILLIS")?.parse()?);
     let stage =
         |name: Global<&'static str>| ChildSpec::new(name.0, move || Stage::start(SLOW).name(name));
     let inner = move || Supervisor::builder().child(stage(FRONT)).start();
     let shop = move || {
-        Supervisor::builder()
-            .keep_global_names()
+        let builder = Supervisor::builder()
             .child(stage(BACK))
             .child(ChildSpec::new("sibling", move || {
                 Stage::start(sibling_time)
             }))
-            .child(ChildSpec::supervisor("inner", inner))
-            .start()
+            .child(ChildSpec::supervisor("inner", inner));
+        if has_option {
+            builder.keep_global_names().start()
+        } else {
+            WithoutOption::keep_global_names(builder).start()
+        }
     };
     let trees = DistributedSupervisor::builder("trees").child(ChildSpec::supervisor("shop", shop));
     trees.start().await?;
@@ -100,6 +111,11 @@ pub(super) async fn send() -> Result<(), Box<dyn Error>> {
             "find" => _ = FRONT.wait_for_holder().await?,
             "ping" => front.ping().timeout(CALL_TIMEOUT).await?,
             "crash" => front.crash()?,
+            // The answer is the state of a worker instead.
+            "printed" => {
+                println!("{}", Stage::at(BACK).printed().await?);
+                continue;
+            }
             "backlog" => {
                 for _ in 0..100 {
                     front.pass(sent, Duration::from_millis(30))?;
