@@ -637,6 +637,8 @@ pub use noex_macros::protocol;
 ///   `#[migrate(from = 0)] fn upgrade(old: Old) -> Self`. If you also define
 ///   `#[migrate(to = 0)] fn downgrade(&self) -> Old`, the server keeps writing the older format for
 ///   as long as that loses no data. See [`Migration`](gen_server::Migration).
+/// - `removed = ["nick", "cards.pin"]`: the fields that a durable state has lost, and that may be
+///   erased. See [`StateCodec::removed`](gen_server::StateCodec::removed).
 /// - `log = Entry`: gives a durable server a [log](store::HasLog) with entries of this type.
 /// - `implements(Store, Audited)`: the [protocols](macro@protocol) that the server accepts.
 /// - `debug`: lets you [inspect](gen_server::Inspect::state) the state, formatted with its `Debug`
@@ -955,7 +957,7 @@ pub mod __private {
     pub use noex_core::key::KeyCodec;
     pub use noex_durable::{JobFunction, StepType, StepWitness};
     pub use noex_gen_server::connections;
-    pub use noex_gen_server::durable::{JobOptions, NewJob, Per, Rate};
+    pub use noex_gen_server::durable::{JobOptions, NewJob, Parameter, Parameters, Per, Rate};
     pub use noex_gen_server::warnings::failed;
     pub use noex_macros::implement;
     #[cfg(feature = "entities")]
