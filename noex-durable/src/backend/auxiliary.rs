@@ -13,7 +13,6 @@ use super::interface::Key;
 use super::last_run::{last_run_in, with_last_run};
 use super::layouts::timer_layout;
 use super::{RowLane, StoredTime};
-use crate::log::first_after_deletion;
 
 pub use noex_gen_server::durable::View;
 
@@ -202,6 +201,15 @@ pub fn trim_of_deletion(newest: Option<u64>, trim: u64, remnant: u64) -> Option<
         Some(_) | None if trim > remnant => first_after_deletion(trim),
         Some(_) | None => None,
     }
+}
+
+/// Returns the number at which a log goes on after its deletion, if `next` was its next number.
+/// Returns `None` if the log has never had an entry.
+///
+/// One number is left out. So each follower is below the new beginning, and is told, even if it has
+/// seen all entries.
+pub(crate) const fn first_after_deletion(next: u64) -> Option<u64> {
+    if next > 1 { Some(next + 1) } else { None }
 }
 
 /// An amount of auxiliary rows.

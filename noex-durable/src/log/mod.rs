@@ -12,9 +12,7 @@ mod followers;
 mod feeds;
 mod feed;
 mod news;
-mod deletion;
 
-pub(crate) use deletion::first_after_deletion;
 pub(crate) use followers::Followers;
 pub(crate) use news::{News, STORE_SERVER, group_of};
 pub(crate) use reader::StoredLog;

@@ -4,8 +4,7 @@ use bytes::Bytes;
 use noex_gen_server::versions::Storable;
 
 use super::collected::{Added, Collected};
-use crate::backend::auxiliary::View;
-use crate::log::first_after_deletion;
+use crate::backend::auxiliary::{View, first_after_deletion};
 
 /// Describes the log and the view as they are after the running handler.
 #[derive(Debug, Default)]

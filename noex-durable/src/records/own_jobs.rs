@@ -3,14 +3,16 @@
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use noex_core::effects::discarding;
+use noex_core::process::catch;
 use noex_gen_server::durable::{CastDigest, JobId, JobOptions};
 
 use super::Record;
 use super::birth::stamp_of_job;
 use super::collected::Added;
 use super::post::PostShell;
-use crate::backend::RowLane;
 use crate::backend::auxiliary::{AuxiliaryRows, Message, NextAttempt, Receiver};
+use crate::backend::{KeyHash, RowLane};
 use crate::jobs::{JobRow, QueueAddress, job_function_of, request_to_cancel};
 
 /// Adds a job with these `arguments` to the commit of the running handler, or fails that commit.
@@ -38,6 +40,7 @@ pub(crate) fn add_job(
         Ok(arguments) => {
             let mut row = JobRow::new(id, owner.key(), arguments, function, now);
             row.data.stamp = Some(stamp_of_job(owner));
+            row.data.key = key_of_job(owner, function, &row.data.stored).map(KeyHash::to_stored);
             if function.has_one_queue() {
                 row.due = NextAttempt::at(owner.with_post(|post| post.job_order.next_due(id, now)));
             }
@@ -65,6 +68,14 @@ pub(super) fn lone_job<'a>(
         return None;
     }
     Some((to.clone(), row.clone()))
+}
+
+/// A release without this `per` can't find the key, but must leave the job if the key is paused.
+fn key_of_job(owner: &Record, function: &JobOptions, arguments: &[u8]) -> Option<KeyHash> {
+    let per = function.per?;
+    let key = owner.shared.job_key(&owner.key().kind, function.name)?;
+    let text = discarding(|| catch(|| (key.text)(arguments, &owner.key().key)));
+    Some(KeyHash::of(per.name, &text.ok()??))
 }
 
 fn send(owner: &Record, function: &JobOptions, id: JobId, what: Added, row: Message) {

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use noex_core::effects::Effects;
-use noex_core::sorted::SortedSet;
+use noex_core::sorted::SortedMap;
 use noex_core::{ExitReason, LocalNode, Pid};
 use noex_gen_server::durable::{
     BoxFuture, Durability, Opened, Registration, StartingServer, StateLocation,
@@ -18,7 +18,7 @@ use super::opening::open;
 use super::{DueWork, Record, WorkStatus, names};
 use crate::backend::{Key, Origin};
 use crate::conflicts::Conflicts;
-use crate::jobs::Activities;
+use crate::jobs::{Activities, JobFunction, JobKey};
 use crate::leases::Leases;
 use crate::log::{Followers, StoredLog};
 use crate::messages::{Quarantine, RewriteLimit};
@@ -39,7 +39,7 @@ pub(crate) struct Records {
     /// How many jobs the servers of this node have started.
     pub(super) job_count: AtomicU64,
     /// The entity types of this node that have jobs.
-    job_owners: Mutex<SortedSet<&'static str>>,
+    job_owners: Mutex<SortedMap<&'static str, &'static [JobFunction]>>,
     /// How often an entity of these types has started without a state.
     pub(super) births: AtomicU64,
 }
@@ -65,7 +65,7 @@ impl Records {
             rewrite_limit: RewriteLimit::new(),
             activities: Arc::default(),
             job_count: AtomicU64::new(0),
-            job_owners: Mutex::new(SortedSet::new()),
+            job_owners: Mutex::default(),
             births: AtomicU64::new(0),
         }
     }
@@ -75,12 +75,18 @@ impl Records {
         durable::install(node, Opener(Arc::clone(self)));
     }
 
-    pub(crate) fn add_job_owner(&self, kind: &'static str) {
-        self.job_owners.lock().insert(kind);
+    pub(crate) fn add_job_owner(&self, kind: &'static str, functions: &'static [JobFunction]) {
+        self.job_owners.lock().insert(kind, functions);
     }
 
     pub(super) fn has_jobs(&self, kind: &str) -> bool {
-        self.job_owners.lock().iter().any(|owner| *owner == kind)
+        self.job_owners.lock().contains_key(kind)
+    }
+
+    pub(super) fn job_key(&self, kind: &str, function: &str) -> Option<JobKey> {
+        let functions = *self.job_owners.lock().get(kind)?;
+        let own = functions.iter().find(|own| own.options.name == function)?;
+        Some(own.key)
     }
 
     /// Returns the log of the server with this `key`, which need not run.

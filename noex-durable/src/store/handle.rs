@@ -26,7 +26,7 @@ use crate::backend::{
     shape_keys,
 };
 use crate::conflicts::{Conflicts, HOLDER_CHECK, Joiner, StoreServer};
-use crate::jobs::{JobActivity, Jobs};
+use crate::jobs::{JobActivity, JobFunction, Jobs};
 use crate::leases::{Claim, Connection, Lease, Leases, StoreStats, Until, expire_claims, is_held};
 use crate::messages::Outbox;
 use crate::records::{DueWork, Records, WorkStatus};
@@ -279,9 +279,9 @@ impl Store {
         &self.records.scanner
     }
 
-    /// Records that the entities with this protocol name have jobs.
-    pub fn add_job_owner(&self, protocol: &'static str) {
-        self.records.add_job_owner(protocol);
+    /// Records that the entities with this protocol name have these job `functions`.
+    pub fn add_job_owner(&self, protocol: &'static str, functions: &'static [JobFunction]) {
+        self.records.add_job_owner(protocol, functions);
     }
 
     /// Returns what the queues of jobs on this node share.

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use super::dossier::is_function_of;
 use super::message_filter::MessageFilter;
 use super::selection::Selection;
-use crate::backend::auxiliary::AuxiliaryRows;
+use crate::backend::auxiliary::{AuxiliaryRows, first_after_deletion};
 use crate::backend::auxiliary_tables::{LogRead, PARK_DELAY};
 use crate::backend::{
     Backend, BackendError, DYNAMIC_CHILDREN, Key, LeaseId, NO_LEASE, Replacement, Row, StoreError,
@@ -20,7 +20,6 @@ use crate::backend::{
 };
 use crate::jobs::{job_function_of, remove_tickets};
 use crate::leases::Lease;
-use crate::log::first_after_deletion;
 use crate::store::{Hold, OperatorNotice, Store, end_deleted};
 
 /// For how long a deletion is tried while the state keeps changing.
@@ -40,7 +39,7 @@ const PURGES_MAX: usize = 100;
 /// Makes the changes of an operator, from a node or from the command line.
 #[expect(missing_debug_implementations, reason = "a lease has none")]
 pub struct Operator<'a> {
-    backend: &'a dyn Backend,
+    pub(super) backend: &'a dyn Backend,
     means: Means,
     /// The time at which it was created.
     pub now: StoredTime,

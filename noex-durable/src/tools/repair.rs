@@ -13,11 +13,10 @@ use noex_gen_server::versions::EncodedState;
 use serde::de::DeserializeOwned;
 
 use super::state_type::{StateType, storable};
-use crate::backend::auxiliary::AuxiliaryRows;
+use crate::backend::auxiliary::{AuxiliaryRows, first_after_deletion};
 use crate::backend::auxiliary_tables::LogRead;
 use crate::backend::pages::Rows;
 use crate::backend::{BackendError, Key, Replacement, Row, StoreError};
-use crate::log::first_after_deletion;
 use crate::store::{StateKey, Store, contained};
 
 /// The result of [`Store::repair`].

@@ -64,6 +64,21 @@ async fn contract_c102_paused_jobs_stay_through_further_deployments_and_a_rollba
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_jobs_of_a_paused_key_stay_although_their_queue_has_never_read_them() {
+    let net = with_paused_jobs(Release::Keyed).await;
+    net.set_store_read_time(millis(500));
+    submit(&net, 7, 5, SHORT).await;
+    net.kill("b");
+    net.set_store_read_time(millis(1));
+    deploy(&net, "c", Release::Limited).await;
+    sleep(secs(40)).await;
+    assert_eq!(beginnings(7), []);
+
+    control(&net).key(7).resume().await.unwrap();
+    assert_eq!(finish(&net).await, 25);
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_interrupted_job_of_a_paused_key_stays_too_and_a_new_one_runs() {
     let net = service(0, Release::Keyed).await;
     submit(&net, 7, 1, taking(secs(100))).await;

@@ -649,7 +649,7 @@ impl ByKey {
 
     /// The jobs that can't be decoded share a key.
     fn key_of_row(&self, row: &StoredJob) -> KeyHash {
-        // A job that waits for a retry has no ticket yet that could name its held key.
+        // A job that is new or waits for a retry has no ticket yet that could name its held key.
         if !self.held.is_empty()
             && let Some(last) = row.without_arguments().data.key
             && let last = KeyHash::from_stored(&last)
@@ -660,7 +660,8 @@ impl ByKey {
         let Some(per) = self.per else {
             return KeyHash::of("", "");
         };
-        KeyHash::of(per.name, &self.key_of.of_row(row).unwrap_or_default())
+        let key = self.key_of.of_row(row).unwrap_or_default();
+        KeyHash::of(per.name, &key)
     }
 }
 

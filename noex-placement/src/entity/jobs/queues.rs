@@ -44,7 +44,7 @@ pub(crate) fn start_queues(
 ) {
     // A host with jobs does not start without a store.
     if let Ok(store) = Store::of(node) {
-        store.add_job_owner(owner);
+        store.add_job_owner(owner, functions);
     }
 
     let mut places = SortedMap::new();
