@@ -343,7 +343,9 @@ programs_of() {
     for row in "$@"; do
         IFS=$'\t' read -r _ package target _ <<<"$row"
         case $package/$target in
-            noex-tests/real) printf '%s\n' --example={test_node,test_store_node,service} --bin=noex ;;
+            noex-tests/real)
+                printf '%s\n' --example={test_{node,store_node,old_build,new_build},service} --bin=noex
+                ;;
         esac
     done
 }

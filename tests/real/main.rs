@@ -28,5 +28,6 @@ mod deploy;
 mod stores;
 mod cli;
 mod shares;
+mod builds;
 mod releases;
 mod examples;
