@@ -180,3 +180,22 @@ fn the_latest_release_and_the_current_code_continue_the_jobs_of_each_other() {
         reader.run("tenants-use", &url).unwrap();
     }
 }
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL, and the latest release: `scripts/releases.sh node`"]
+async fn contract_c102_the_latest_release_works_on_a_store_with_shapes_and_leaves_them() {
+    let old = Release::latest().program();
+    let current = Program::current();
+    let folder = TempDir::new().unwrap();
+    let server = PostgresServer::new().await;
+    for url in [file_url(&folder, "data"), server.url()] {
+        current.run("write", &url).unwrap();
+        let shapes = noex(&["store", "shapes", &url]).await.unwrap();
+        assert!(shapes.contains(r#""kind":"till""#), "{shapes}");
+
+        // This task also lists the kinds and the states.
+        old.run("read", &url).unwrap();
+        assert_eq!(noex(&["store", "shapes", &url]).await, Ok(shapes));
+        current.run("read-again", &url).unwrap();
+    }
+}
