@@ -94,7 +94,8 @@ fn contract_c91_a_field_is_removed() {
 #[test]
 #[ignore = "takes long: the state must move there and back, with each of the seeds"]
 fn contract_c91_a_field_that_must_not_get_lost_is_added() {
-    Release::new(first::host, optional_points::host, optional_points::grant)
+    Release::new(first::host, optional_points::host, optional_points::grant).assert_passes();
+    Release::new(first::host, hidden_points::host, optional_points::grant)
         .assert_fails("must not get lost");
     Release::new(first::host, points_in_format_1::host, deposits).assert_passes();
     Release::after(points_in_format_1::host, optional_points::grant).assert_passes();
@@ -153,6 +154,43 @@ mod optional_points {
             && let Ok(points) = wallet.points().await
         {
             assert_eq!(points, 5);
+        }
+    }
+}
+
+/// With `flatten`, the state has no known shape, so the first version does not keep its fields.
+mod hidden_points {
+    use super::*;
+
+    #[derive(Default, Serialize, Deserialize)]
+    struct Points {
+        #[serde(default)]
+        points: u32,
+    }
+
+    #[derive(Default, Serialize, Deserialize)]
+    struct Wallet {
+        euros: u32,
+        #[serde(flatten)]
+        rest: Points,
+    }
+
+    wallet! {
+        balance = |wallet| wallet.euros;
+
+        #[call]
+        fn deposit(&mut self, euros: u32) {
+            self.euros += euros;
+        }
+
+        #[call]
+        fn grant(&mut self, points: u32) {
+            self.rest.points += points;
+        }
+
+        #[call]
+        fn points(&self) -> u32 {
+            self.rest.points
         }
     }
 }

@@ -36,11 +36,20 @@ macro_rules! purse {
     };
 }
 
+/// With `flatten`, it hides the fields of a state from the comparison of shapes.
+#[derive(Default, Serialize, Deserialize)]
+struct Rest {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    note: Option<String>,
+}
+
 purse!(first, euros, { #[serde(default)] pub(super) euros: u32 };);
-purse!(renamed, credit, { credit: u32 };);
-purse!(renamed_with_default, credit, { #[serde(default)] credit: u32 };);
+purse!(refused, credit, { #[serde(default)] credit: u32 };);
+purse!(renamed, credit, { credit: u32, #[serde(flatten)] rest: Rest };);
+purse!(renamed_with_default, credit, { #[serde(default)] credit: u32, #[serde(flatten)] rest: Rest };);
 purse!(renamed_in_rust, credit, { #[serde(rename = "euros")] credit: u32 };);
 purse!(with_points, euros, { euros: u32, #[serde(default)] points: u32 };);
+purse!(with_hidden_points, euros, { euros: u32, #[serde(default)] points: u32, #[serde(flatten)] rest: Rest };);
 purse! {
     points_in_format_1, euros, { euros: u32, #[serde(default)] points: u32 }, format = 1;
 
@@ -97,6 +106,17 @@ fn release(
 }
 
 #[test]
+fn contract_c102_a_search_fails_if_the_new_version_would_not_start() {
+    let search = explore(|| (), refused::host, without_a_check).previous(first::host);
+    let parts = [
+        "would misread the stored states of `purse`",
+        r#"#[serde(rename = "euros")]"#,
+        "new-version.md: rename a field",
+    ];
+    assert_has(&failure_of(search.runs(2)).unwrap(), &parts);
+}
+
+#[test]
 fn contract_c91_a_renamed_field_with_a_default_fails_a_search_that_denies_warnings() {
     let wrong = release(first::host, renamed_with_default::host, without_a_check);
     let parts = [
@@ -122,7 +142,7 @@ fn a_missing_field_gets_the_advice_for_a_renamed_one_first() {
 
 #[test]
 fn contract_c91_the_advice_for_a_dropped_field_leads_to_releases_that_pass() {
-    let wrong = release(first::host, with_points::host, keeps_money);
+    let wrong = release(first::host, with_hidden_points::host, keeps_money);
     let report = failure_of(wrong).unwrap();
     let advice = "raise `format`, add both `#[migrate(from)]` and `#[migrate(to)]`, and leave the \
                   field at its default until the next release";
@@ -132,6 +152,12 @@ fn contract_c91_the_advice_for_a_dropped_field_leads_to_releases_that_pass() {
     let advised = points_in_format_1::host;
     assert_eq!(failure_of(release(first::host, advised, keeps_money)), None);
     assert_eq!(failure_of(release(advised, advised, keeps_points)), None);
+}
+
+#[test]
+fn a_field_that_the_old_version_keeps_gets_no_warning() {
+    let added = release(first::host, with_points::host, keeps_money);
+    assert_eq!(failure_of(added), None);
 }
 
 #[test]
