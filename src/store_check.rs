@@ -104,11 +104,16 @@ enum CheckVerdict {
     Passed,
     /// Fields would be dropped, or no server of this program may reach some states or jobs.
     Doubtful,
+    /// A type conflicts with the recorded shapes.
+    Refused,
     Failed,
 }
 
 impl CheckVerdict {
     const fn of(report: &CheckReport) -> Self {
+        if report.refusal.is_some() && report.failed + report.unusable == 0 {
+            return Self::Refused;
+        }
         match (
             report.failed + report.unusable,
             report.dropping + report.named,
@@ -123,6 +128,10 @@ impl CheckVerdict {
     const fn result(self) -> (u8, &'static str) {
         match self {
             Self::Passed => (0, "passed: this program loads all stored states"),
+            Self::Refused => (
+                1,
+                "failed: this program would not start, because it would misread stored states",
+            ),
             Self::Failed => (
                 1,
                 "failed: this program can't load some stored states, or rows that go with them",

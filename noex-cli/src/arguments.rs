@@ -70,6 +70,15 @@ pub(crate) enum Task {
     Usage {
         store: String,
     },
+    Shapes {
+        store: String,
+        kind: Option<String>,
+    },
+    Accept {
+        store: String,
+        kind: String,
+        id: String,
+    },
     JobGroups {
         store: String,
         query: Query,
@@ -284,6 +293,15 @@ fn task(matches: &ArgMatches) -> Result<Task, String> {
                         Some(time) => Some(parse_duration(&time).ok_or(WITHIN)?),
                         None => None,
                     },
+                },
+                "shapes" if given.contains_id("accept") => Task::Accept {
+                    store: required("STORE"),
+                    kind: required("KIND"),
+                    id: required("accept"),
+                },
+                "shapes" => Task::Shapes {
+                    store: required("STORE"),
+                    kind: text(given, "KIND"),
                 },
                 "usage" => Task::Usage {
                     store: required("STORE"),

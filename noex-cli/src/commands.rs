@@ -66,6 +66,14 @@ The largest type is listed first. Sizes include keys and values, but not indexes
 This command reads every row. Nodes can keep running. STORE has the same format as NOEX_STORE.
 
 Exit status: 0 on success, 2 if the store can't be read.";
+const SHAPES: &str = "\
+A shape is the layout of a type's key and state. A program does not start if one of its types would
+misread the states that were stored with a recorded shape. Its error ends with an ID for --accept.
+Accepting a shape converts no state: the program reads the stored data with its own types.
+STORE has the same format as NOEX_STORE. Nodes can keep running, except that --accept needs a store
+file that no node has open.
+
+Exit status: 0 on success, 1 if KIND has no recorded shape, 2 if the store can't be used.";
 const MIGRATE: &str = "\
 STORE has the same format as NOEX_STORE. Connect as the user that owns the tables.
 Nodes can keep running. New tables are created in the first schema of the user's search_path.
@@ -170,6 +178,17 @@ fn store_command() -> Command {
             within.help("Only timers that fire within this time, such as 12h"),
         ])
         .after_help(TIMERS);
+    let accept = Arg::new("accept")
+        .long("accept")
+        .value_name("ID")
+        .requires("KIND")
+        .help("Let a refused program with this shape start");
+    let shapes = read(
+        "shapes",
+        "List the shapes that each type has had, or accept one",
+    )
+    .args([kind.clone(), accept])
+    .after_help(SHAPES);
     let delete = read(
         "delete",
         "Delete everything stored for a key or a retired type",
@@ -236,6 +255,7 @@ fn store_command() -> Command {
             messages,
             jobs,
             timers,
+            shapes,
             read("usage", "Show the row count and size of each type").after_help(USAGE),
             change(
                 "park",

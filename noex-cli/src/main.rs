@@ -41,6 +41,7 @@ mod dossier;
 mod change;
 mod deletion;
 mod retirement;
+mod shapes;
 mod stored_children;
 mod job_settings;
 mod json;
@@ -124,6 +125,8 @@ fn run() -> Result<ExitCode, Box<dyn Error>> {
             kind,
             within,
         } => return messages::timers(&store, kind.as_deref(), within),
+        Task::Shapes { store, kind } => return shapes::list(&store, kind.as_deref()),
+        Task::Accept { store, kind, id } => return shapes::accept(&store, &kind, &id),
         Task::Usage { store } => return states::usage(&store),
         Task::JobGroups {
             store,

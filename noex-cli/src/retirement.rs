@@ -5,7 +5,8 @@ use std::process::ExitCode;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use noex_durable::Operator;
+use noex_durable::backend::pages::BackendRows;
+use noex_durable::{Operator, RecordedShapes};
 use noex_store::{Amounts, Retirement, RetirementError};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::Instant;
@@ -53,7 +54,11 @@ fn retire(
     let found = runtime
         .block_on(retirement.count(&counted))
         .map_err(|error| unchanged(&error))?;
-    if found.total() == 0 {
+    let rows = BackendRows(retirement.backend());
+    let shapes = runtime
+        .block_on(RecordedShapes::read(&rows, Some(kind)))?
+        .pop();
+    if found.total() == 0 && shapes.is_none() {
         writeln!(
             stderr(),
             "noex: the store has nothing of the kind {kind:?}; `noex store usage` lists its types"
@@ -61,7 +66,11 @@ fn retire(
         return Ok(ExitCode::FAILURE);
     }
 
-    print_list(&format!("to remove for all of {name}:"), &lines(&found))?;
+    let mut lines = lines(&found);
+    if shapes.is_some() {
+        lines.push("its recorded shapes".into());
+    }
+    print_list(&format!("to remove for all of {name}:"), &lines)?;
     print_list("to stay:", &LASTING.map(String::from))?;
     confirm(is_confirmed, "delete the whole type permanently")?;
 
@@ -72,6 +81,10 @@ fn retire(
         .map_err(|error| {
             format!("{error}\nA part may be removed. Run this command again to remove the rest.")
         })?;
+    // The shapes go last, because they protect the states for as long as any is left.
+    if let Some(shapes) = shapes {
+        runtime.block_on(shapes.delete(operator))?;
+    }
     print_line(&format!("all of {name} is deleted"))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -37,6 +37,11 @@ pub trait JobExplorer {
     fn attempt_ends(&self, outcome: Option<Result<(), String>>) -> Option<Duration>;
 }
 
+/// An extension of the nodes that run the previous version. Their shapes are recorded before all
+/// others, whichever version starts first.
+#[derive(Debug)]
+pub struct PreviousRelease;
+
 /// An attempt of a job.
 #[derive(Debug, Clone)]
 pub struct BegunAttempt {

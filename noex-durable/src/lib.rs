@@ -31,6 +31,7 @@ mod messages;
 mod conflicts;
 #[doc(hidden)]
 pub mod explorer;
+mod shapes;
 mod jobs;
 mod records;
 mod store;
@@ -61,7 +62,9 @@ pub use noex_gen_server::durable::JobId;
 pub use noex_gen_server::durable::stored_cast_of;
 pub use records::{DueWork, MakeRoom, NewerFormat, UndecodedState, WorkStatus};
 pub use scans::{DueScan, DueServer, Scanner, Sought};
+pub use shapes::{AwaitedArgument, LaterArgument, LaterArguments};
 pub use store::StoreWait;
+pub use tools::RecordedShapes;
 pub use tools::{Adjustment, Operator, StoredChildren, all_controls, job_settings};
 pub use tools::{Conditions, Dossier, Extent, JobGroup, JobGroups, Listed, Timers};
 pub use tools::{

@@ -29,6 +29,7 @@ mod start_read;
 pub mod auxiliary_tables;
 pub mod message_page;
 pub mod pages;
+mod shape_rows;
 mod replacing;
 mod pace;
 mod usage;
@@ -52,6 +53,7 @@ pub use numbers::{LeaseId, StoredTime, Version};
 pub use origin::Origin;
 pub use pace::{Answered, Pace};
 pub use row_kind::{RowKind, stored};
+pub use shape_rows::shape_keys;
 pub use start_read::{StartRead, StartRows};
 pub use usage::{Content, Usage};
 

@@ -32,9 +32,6 @@ const CRASH_FAILURES: u32 = 5;
 /// Begins the stored cause of a row that has an argument of a later release.
 const AWAITS_RELEASE: &str = "it waits for a later release";
 
-/// The longest time between two checks of such a row.
-const RELEASE_CHECK_INTERVAL_MAX: Duration = Duration::from_secs(30);
-
 /// What must happen before the handler of a row runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Precaution {
@@ -131,7 +128,7 @@ pub(crate) fn awaiting_release(message: Message, argument: &str, now: StoredTime
     let delay = if is_first {
         BACKOFF_MIN
     } else {
-        (now.duration_since(message.since) / 4).clamp(BACKOFF_MIN, RELEASE_CHECK_INTERVAL_MAX)
+        (now.duration_since(message.since) / 4).clamp(BACKOFF_MIN, BACKOFF_MAX)
     };
     Message {
         due: NextAttempt::at(now + delay),
@@ -248,8 +245,18 @@ mod tests {
         let wait = |message| awaiting_release(message, "bonus", StoredTime::from_millis(900_000));
         let waiting = wait(wait(wait(row(1, 1, 0))));
         assert_eq!(waiting.failures, 1);
-        assert_eq!(waiting.due, NextAttempt::from_stored(930_000));
         assert_eq!(after_failure(waiting, "", StoredTime::ZERO).failures, 1);
+    }
+
+    #[test]
+    fn a_row_that_waits_for_a_release_is_checked_less_and_less_often() {
+        let wait = |message, now| awaiting_release(message, "bonus", StoredTime::from_millis(now));
+        let waiting = wait(row(1, 1, 0), 1);
+        assert_eq!(waiting.due, NextAttempt::from_stored(1_001));
+        for (now, due) in [(400_001, 500_001), (9_000_000, 9_300_000)] {
+            let due = NextAttempt::from_stored(due);
+            assert_eq!(wait(waiting.clone(), now).due, due);
+        }
     }
 
     #[test]

@@ -6,12 +6,16 @@ use std::sync::Arc;
 
 use noex_core::{LocalNode, NameError, Pid};
 use noex_gen_server::Name;
-use noex_gen_server::durable::{BoxFuture, Registration, StartingServer, StateLocation};
+use noex_gen_server::durable::{
+    BoxFuture, Registration, ServerType, StartingServer, StateLocation,
+};
 
+use super::Records;
 use super::opening::key_of;
 use crate::backend::Key;
 use crate::blame::Eviction;
 use crate::conflicts::{Conflicts, Joiner, Refusal, States, Subject};
+use crate::shapes::ShapeRecords;
 
 /// A server whose names are not registered yet.
 struct Unnamed {
@@ -20,22 +24,28 @@ struct Unnamed {
     has_parent: bool,
     key: Key,
     item: Arc<str>,
+    server_type: ServerType,
+    shapes: Arc<ShapeRecords>,
 }
 
 /// Registers the names of a server. If a node outside of the cluster may run this server, it is
 /// joined first, so that its name counts as taken.
 pub(super) fn register(
-    conflicts: &Conflicts,
+    records: &Records,
     server: &dyn StartingServer,
     location: &StateLocation,
     names: Vec<Box<dyn Name>>,
 ) -> BoxFuture<'static, Registration> {
+    let conflicts = &records.conflicts;
+    let server_type = server.server_type();
     let server = Unnamed {
         node: server.node().clone(),
         pid: server.pid(),
         has_parent: server.has_parent(),
-        key: key_of(server.server_type().protocol, location),
+        key: key_of(server_type.protocol, location),
         item: Arc::clone(&location.item),
+        server_type,
+        shapes: Arc::clone(&records.shapes),
     };
     // A host has looked for the rivals of its children, and has compared its store.
     if location.host.is_some() {
@@ -122,9 +132,15 @@ fn refused(
     let subject = Subject::Name(text.into());
     let node = server.node.clone();
     let conflicts = conflicts.clone();
+    let shapes = Arc::clone(&server.shapes);
+    let server_type = server.server_type;
     Box::pin(async move {
         if other != node.creation() {
             conflicts.contest(&node, other, subject).await;
+            // A standby would otherwise only fail when it has to take over.
+            if let Err(reason) = shapes.admit(&node, &server_type).await {
+                return Registration::Failed(reason);
+            }
         }
         Registration::Refused(error, name)
     })

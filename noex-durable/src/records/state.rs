@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use noex_gen_server::moving::cause_of;
-use noex_gen_server::versions::{EncodedState, Storable};
+use noex_gen_server::versions::{Carrier, EncodedState, Storable};
 
 use super::alarm::Alarm;
 use super::collected::Collected;
@@ -33,6 +33,8 @@ pub(super) struct RecordState {
     /// The last version that the store has confirmed.
     stored: Version,
     last_row: LastRow,
+    /// Exists for as long as the row has fields of a later release.
+    carrier: Option<Box<Carrier>>,
     /// The time of the alarm in the last row.
     last_alarm: Option<StoredTime>,
     alarm: Alarm,
@@ -108,6 +110,7 @@ impl RecordState {
             queued: version,
             stored: version,
             last_row: LastRow::NoState,
+            carrier: None,
             last_alarm: None,
             alarm: Alarm::Off,
             access: Access::Write,
@@ -124,6 +127,10 @@ impl RecordState {
         self.last_row = last_row;
         self.last_alarm = alarm;
         self.alarm = Alarm::new(alarm);
+    }
+
+    pub(super) fn carry(&mut self, carrier: Carrier) {
+        self.carrier = Some(Box::new(carrier));
     }
 
     pub(super) const fn set_alarm(&mut self, due: Option<StoredTime>) {
@@ -211,7 +218,7 @@ impl RecordState {
 
         let mut row = Row::deleted(key.clone(), self.queued.next());
         if let Some(snapshot) = snapshot {
-            let EncodedState { format, data } = self.to_store(snapshot)?;
+            let EncodedState { format, data } = self.encode_row(snapshot)?;
             row.format = format;
             row.data = Some(data);
             row.due = self.alarm.to_store();
@@ -381,14 +388,16 @@ impl RecordState {
             .is_some_and(Collected::has_changes)
     }
 
-    fn to_store(&self, snapshot: Snapshot<'_>) -> Result<EncodedState, String> {
+    fn encode_row(&mut self, snapshot: Snapshot<'_>) -> Result<EncodedState, String> {
         if let Some(preserved) = self.last_row.preserved(snapshot.hash) {
             return Ok(preserved.clone());
         }
-        snapshot
-            .value
-            .to_store(snapshot.data)
-            .map_err(|error| format!("it could not be loaded again: {}", cause_of(&error)))
+        let row = match &mut self.carrier {
+            Some(carrier) => carrier.store(snapshot.value, snapshot.data),
+            None => snapshot.value.to_store(snapshot.data),
+        };
+        self.carrier.take_if(|carrier| carrier.is_empty());
+        row.map_err(|error| format!("it could not be loaded again: {}", cause_of(&error)))
     }
 }
 

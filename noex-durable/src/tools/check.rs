@@ -7,9 +7,11 @@ use noex_core::sorted::{inserted, sort_by_key};
 use noex_gen_server::GenServer;
 use tokio::task::coop::consume_budget;
 
+use super::recorded_shapes::RecordedShapes;
 use super::state_type::{Examined, StateType};
 use crate::backend::pages::{Pages, Rows};
 use crate::backend::{Key, Row, StateInfo, StoreError};
+use crate::shapes::OwnType;
 use crate::store::Store;
 
 /// The limits of a report: its failures, its paths, and the characters of each error and path.
@@ -54,6 +56,9 @@ pub struct CheckReport {
     pub unusable: u64,
     /// The errors for the first 1,000 items counted in `unusable`. Each error includes the key.
     pub unusable_errors: Vec<String>,
+    /// The error with which the type would fail to start, because its key or its fields conflict
+    /// with the shapes that the store has recorded.
+    pub refusal: Option<String>,
 }
 
 /// A stored state that this program can't load.
@@ -77,7 +82,8 @@ impl Store {
     /// entity's key type nor a server [name](CheckReport::named).
     ///
     /// The check also computes every view, and decodes every log entry, pending message and timer;
-    /// see [`CheckReport::unusable`].
+    /// see [`CheckReport::unusable`]. It compares the type with the recorded shapes as a start
+    /// does, but records nothing; see [`CheckReport::refusal`].
     ///
     /// If `NOEX_CHECK_STORE=1` is set, a program that uses `#[noex::main]` runs this check for all
     /// its durable types instead of starting normally.
@@ -127,7 +133,19 @@ impl StateType {
         }
         self.check_messages(rows, &mut report).await?;
         report.limit_paths();
+        if let Err(refusal) = (self.server_type)().check_protocol() {
+            report.refusal = Some(refusal);
+        } else if report.states > 0 {
+            report.refusal = self.refusal(rows).await?;
+        }
         Ok(report)
+    }
+
+    async fn refusal(self, rows: &dyn Rows) -> Result<Option<String>, StoreError> {
+        let Some(recorded) = RecordedShapes::read(rows, Some(self.kind())).await?.pop() else {
+            return Ok(None);
+        };
+        Ok(OwnType::probe(&(self.server_type)()).refusal(&recorded.record, &[]))
     }
 }
 
@@ -209,6 +227,9 @@ impl fmt::Display for CheckReport {
             write!(f, "\n  format {format}: {count}")?;
         }
 
+        if let Some(refusal) = &self.refusal {
+            write!(f, "\n  would not start: {}", printable(refusal))?;
+        }
         if self.failed > 0 {
             write!(f, "\n  can't be loaded: {}", self.failed)?;
         }

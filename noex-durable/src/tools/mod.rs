@@ -26,6 +26,7 @@ mod timers;
 mod dossier;
 mod operator;
 mod stored_children;
+mod recorded_shapes;
 #[cfg(test)]
 mod key_tests;
 
@@ -44,6 +45,7 @@ pub use listing::{Conditions, Listed};
 pub use message_filter::MessageFilter;
 pub use operator::Operator;
 pub use parked::ParkedMessage;
+pub use recorded_shapes::RecordedShapes;
 pub use refresh::RefreshReport;
 pub use repair::Repair;
 pub use selection::{SelectedPages, Selection, Tally};

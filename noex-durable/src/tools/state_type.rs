@@ -5,7 +5,9 @@ use std::any::type_name;
 use noex_core::CallError;
 use noex_core::key::KeyCodec;
 use noex_gen_server::GenServer;
-use noex_gen_server::durable::{check_cast, entry_check, has_view, is_durable, load_state};
+use noex_gen_server::durable::{
+    ServerType, check_cast, entry_check, has_view, is_durable, load_state,
+};
 use noex_gen_server::moving::cause_of;
 use noex_gen_server::versions::{
     CheckEntry, EncodedState, Loaded, Storable, check_size, describe_formats, own_format,
@@ -20,6 +22,7 @@ use crate::store::contained;
 pub struct StateType {
     kind: fn() -> &'static str,
     name: fn() -> &'static str,
+    pub(super) server_type: fn() -> ServerType,
     pub(super) format: u32,
     /// Returns the part of an error message that names a stored format, and that of the program.
     pub(super) describe_formats: fn(u32) -> String,
@@ -59,6 +62,7 @@ impl StateType {
             check_cast: check_cast::<S>,
             kind: S::protocol,
             name: type_name::<S>,
+            server_type: ServerType::of::<S>,
             format: own_format::<S>(),
             describe_formats: describe_formats::<S>,
             key_codec: S::KEY_CODEC,

@@ -60,6 +60,8 @@ pub enum Registration {
     Refused(NameError, Box<dyn Name>),
     /// This node must not run the server, for this reason.
     Barred(ExitReason),
+    /// The start fails with this reason, even under a supervisor.
+    Failed(ExitReason),
 }
 
 /// The outcome of [`Durability::open`].

@@ -12,7 +12,9 @@
 mod durability;
 mod keeper;
 mod location;
+mod parameters;
 mod server_type;
+pub(crate) mod default_protocol;
 mod start;
 mod new_server;
 mod waiting_calls;
@@ -46,10 +48,11 @@ pub use keeper::{Change, CommitMark, Keeper, NOT_READ_ONLY, Prompted};
 pub use location::{Destination, EntitySlot, Home, StateLocation, WakeUp};
 pub use log::{Follow, HasLog, Log, LogError, LogFeed, LogPage, LogPosition, LogSource};
 pub use new_job::{HasJobs, NewJob};
+pub use parameters::{Parameter, Parameters};
 pub use rate::Rate;
 pub use server_type::{
     LoadState, ServerType, entry_check, format_of, has_casts, has_history, has_view, is_durable,
-    load_state,
+    load_state, server_type_of,
 };
 pub use store_error::StoreError;
 pub use stored_cast::{

@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use noex_core::CallError;
 
+use super::Parameters;
+use super::default_protocol::check_protocol;
 use crate::GenServer;
 use crate::versions::{
-    self, CheckEntry, EncodedState, Loaded, Storable, describe_formats, own_format,
+    self, CheckEntry, EncodedState, Loaded, ShapeSource, Storable, describe_formats, own_format,
 };
 
 /// What a durable server declares, as a value.
@@ -26,14 +28,21 @@ pub struct ServerType {
     pub has_casts: bool,
     /// See [`GenServer::MESSAGE_TIMEOUT`].
     pub message_timeout: Option<Duration>,
+    /// What its casts and its jobs take.
+    pub parameters: &'static Parameters,
     /// Whether it has a log.
     pub has_log: bool,
     /// Whether it has a view.
     pub has_view: bool,
+    /// Finds the shapes of its key and its state.
+    pub shapes: &'static ShapeSource,
+    protocol_method: fn() -> &'static str,
 }
 
 impl ServerType {
-    pub(super) fn of<S: GenServer>() -> Self {
+    /// Returns what the durable server `S` declares.
+    #[must_use]
+    pub fn of<S: GenServer>() -> Self {
         Self {
             protocol: S::protocol(),
             name: type_name::<S>(),
@@ -41,9 +50,30 @@ impl ServerType {
             describe_formats: describe_formats::<S>,
             has_casts: has_casts::<S>(),
             message_timeout: S::MESSAGE_TIMEOUT,
+            parameters: S::__PARAMETERS,
             has_log: has_log::<S>(),
             has_view: has_view::<S>(),
+            shapes: const { &ShapeSource::of::<S>() },
+            protocol_method: S::protocol,
         }
+    }
+
+    /// Checks that the server defines its protocol name.
+    ///
+    /// # Errors
+    /// A text with the name that keeps the stored states.
+    pub fn check_protocol(&self) -> Result<(), String> {
+        check_protocol(self.protocol_method)
+    }
+}
+
+/// Returns [`ServerType::of`] for a durable server, and `None` for other servers.
+#[must_use]
+pub const fn server_type_of<S: GenServer>() -> Option<fn() -> ServerType> {
+    if is_durable::<S>() {
+        Some(ServerType::of::<S>)
+    } else {
+        None
     }
 }
 

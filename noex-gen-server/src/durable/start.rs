@@ -114,7 +114,7 @@ fn start_named(
                 drop(args);
                 Ok(server.run_stand_in())
             }
-            (Registration::Barred(reason), _) => {
+            (Registration::Barred(reason) | Registration::Failed(reason), _) => {
                 drop((server, args));
                 Err(reason)
             }

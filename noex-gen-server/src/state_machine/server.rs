@@ -250,7 +250,8 @@ impl<M: GenStateMachine> Drop for StateMachine<M> {
 /// Logs the casts that an ending machine has left, because their senders get no error.
 fn report_dropped_casts(dropped: usize) {
     if dropped > 0 {
-        let (pid, server) = (current_pid(), current_server());
+        let pid = current_pid();
+        let server = current_server();
         report!(
             warn,
             EventKind::CastsUnhandled,

@@ -278,7 +278,10 @@ impl DistributedSupervisorBuilder {
             load_min: usize::from(self.workers.is_some()),
             has_slots: false,
         };
-        start_host(Arc::clone(&self.name), settings, move |node, host| {
+        let movable = self.children.iter().filter_map(|child| child.movable());
+        let durable_types = movable.filter_map(|child| child.server_type).collect();
+        let name = Arc::clone(&self.name);
+        start_host(name, settings, durable_types, move |node, host| {
             Ok(Box::new(Children::new(node, host, self)?))
         })
     }

@@ -1,7 +1,7 @@
 //! `Reader`: the reads of a copy, and `Batches`, which goes through a store in bounded memory.
 
 use noex_durable::backend::pages::{Pages, Rows};
-use noex_durable::backend::{Key, Row, StoreError};
+use noex_durable::backend::{Key, Row, StoreError, shape_keys};
 
 use super::error::CopyError;
 
@@ -28,6 +28,11 @@ impl<'a> Reader<'a> {
             reader: self,
             kinds: vec![Pages::new(&Key::epoch_floor().kind)],
         }
+    }
+
+    /// Returns the keys of the rows with recorded shapes.
+    pub(super) async fn shape_keys(self) -> Result<Vec<Key>, CopyError> {
+        shape_keys(self.rows).await.map_err(self.error)
     }
 
     pub(super) async fn count_states(self) -> Result<u64, CopyError> {

@@ -154,6 +154,7 @@ impl Transfer<'_> {
         self.delete_surplus().await?;
         self.copy_states().await?;
         self.copy_auxiliary().await?;
+        self.copy_shapes().await?;
         target
             .raise_epochs(epochs.highest, source.origin().await?)
             .await?;
@@ -209,6 +210,24 @@ impl Transfer<'_> {
             self.report(Step::CopyingAuxiliary, done);
         }
         Ok(())
+    }
+
+    /// Makes the recorded shapes of the target those of the source. A node may have recorded some
+    /// in a target that has no states.
+    async fn copy_shapes(&self) -> Result<(), CopyError> {
+        let source = self.source.reader();
+        let target = self.target.reader();
+        let keys = source.shape_keys().await?;
+        let mut surplus = target.shape_keys().await?;
+        surplus.retain(|key| !keys.contains(key));
+
+        let mut rows = source.read_existing(&keys).await?;
+        for row in target.read_existing(&surplus).await? {
+            rows.push(deleted(row));
+        }
+        // A write needs sorted keys.
+        rows.sort_by(|one, other| one.key.cmp(&other.key));
+        self.target.put(rows).await
     }
 
     async fn are_equal(&self) -> Result<bool, CopyError> {

@@ -4,8 +4,8 @@
 use noex_core::explorer::Data;
 
 const ADD_FIELD: &str = "new-version.md: add a field: `Option`, or `#[serde(default)]`";
-pub(super) const KEEP_FIELD: &str = "new-version.md: add a field that must not get lost: \
-    `Option` or `#[serde(default)]`, and a higher `format`";
+pub(super) const KEEP_FIELD: &str = "migrations-in-detail.md: The old release loses a later field \
+    … If such a field must not get lost, also raise `format`";
 const REMOVE_FIELD: &str = "new-version.md: remove a field: the old program … reads it only if \
     the field was optional, or the state was downgraded";
 pub(super) const RENAME_FIELD: &str = "new-version.md: rename a field or a variant in Rust: \

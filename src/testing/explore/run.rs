@@ -16,6 +16,7 @@ use std::time::Duration;
 use noex_core::ExitReason;
 use noex_core::process::catch_future;
 use noex_core::stop_budget::{JOB_GRACE_TIME, MAIN_TIMEOUT};
+use noex_durable::explorer::PreviousRelease;
 use tokio::runtime;
 use tokio::task::yield_now;
 use tokio::time::{advance, sleep, timeout};
@@ -236,6 +237,7 @@ impl Stage<'_> {
         director.state().hosts.is_starting = true;
         let is_old = director.state().versions.of(name) == Some(Version::Old);
         if is_old && let Some(previous) = self.previous {
+            net.node(name).local().extend(Arc::new(PreviousRelease));
             net.run_on(name, previous.host(program.mock())).await;
         } else {
             net.run_on(name, program.host()).await;

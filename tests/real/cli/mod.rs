@@ -10,5 +10,6 @@ mod job_tools;
 mod job_settings;
 mod keys;
 mod children;
+mod shapes;
 mod on_call;
 pub(crate) mod terminal;

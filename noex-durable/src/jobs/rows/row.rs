@@ -72,7 +72,7 @@ pub(crate) struct JobData {
     /// When its owner has enqueued it. Release 0.1.9 does not store or keep this.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) stamp: Option<Stamp>,
-    /// The hash of the key of `per` under which the last attempt has begun.
+    /// The hash of the key of `per` under which it was enqueued, or its last attempt has begun.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) key: Option<Bytes>,
     /// Whether its function has `give_up_after`. The tools have no other way to know that.

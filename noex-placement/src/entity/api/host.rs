@@ -8,7 +8,8 @@ use noex_core::mailbox::CAPACITY_DEFAULT;
 use noex_core::{ExitReason, LocalNode, Pid};
 use noex_durable::{JobFunction, Store};
 use noex_gen_server::durable::{
-    BoxFuture, LoadState, format_of, has_casts, has_history, has_view, is_durable, load_state,
+    BoxFuture, LoadState, ServerType, format_of, has_casts, has_history, has_view, is_durable,
+    load_state, server_type_of,
 };
 use noex_gen_server::{ServerRef, Start, StartError};
 
@@ -65,6 +66,8 @@ const BATCH_SIZE: usize = 32;
 ///   [protocol name](noex_gen_server::GenServer::protocol).
 /// - [`StartError::Init`] if the type is durable, and either the node has no store, or the store
 ///   lacks the tables for the type's log or view.
+/// - [`StartError::Init`] if the type is durable, and its key or its fields have changed in a way
+///   that would misread the stored states. The error names the fields and the fix.
 #[must_use = "nothing is started unless this is awaited"]
 pub struct Host<E: Entity> {
     shared: E::Shared,
@@ -131,6 +134,7 @@ impl<E: Entity> Host<E> {
         AnyHost {
             kind: kind_of::<E>(),
             format: const { format_of::<E>() },
+            server_type: const { server_type_of::<E>() },
             load_state: if const { is_durable::<E>() } {
                 Some(load_state::<E>)
             } else {
@@ -172,6 +176,7 @@ struct AnyHost {
     kind: &'static Kind,
     /// The format number of the state, if the type is durable.
     format: Option<u32>,
+    server_type: Option<fn() -> ServerType>,
     load_state: Option<LoadState>,
     has_casts: bool,
     has_view: bool,
@@ -197,7 +202,8 @@ impl AnyHost {
             batch_size: BATCH_SIZE,
         };
         let name = host_name((self.kind.protocol)()).into();
-        start_host(name, settings, move |node, host| {
+        let durable_types = Vec::from_iter(self.server_type);
+        start_host(name, settings, durable_types, move |node, host| {
             Ok(Box::new(self.start_slots(node, host)?))
         })
     }

@@ -7,3 +7,6 @@ mod reads;
 mod formats;
 mod deploying;
 mod dropped_fields;
+mod later_fields;
+mod recorded_shapes;
+mod declarations;

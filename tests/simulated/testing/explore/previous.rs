@@ -253,10 +253,8 @@ async fn a_field_that_the_old_version_drops_gets_a_warning() {
         }
     });
     let explored = search.faults([Fault::Deploy]).runs(12).await.to_string();
-    assert_has(
-        &explored,
-        &["12 runs", "drops `bonus` of card", "drops `note` of basket"],
-    );
+    assert_has(&explored, &["12 runs", "drops `note` of basket"]);
+    assert!(!explored.contains("drops `bonus` of card"), "{explored}");
 }
 
 #[test]
