@@ -27,5 +27,6 @@ mod hanging;
 mod messages;
 mod values;
 mod migrations;
+mod random_releases;
 mod logs_and_views;
 mod recipes;
