@@ -157,7 +157,7 @@ impl Shell {
             };
             Termination::begin(&self.node, self.pid, pid, *shutdown, kept)
         });
-        termination.replies.push(reply);
+        termination.add_caller(reply);
     }
 
     /// Handles an exit, a notice or a time-out. Returns whether the supervisor goes on.
@@ -208,9 +208,6 @@ impl Shell {
     pub(super) async fn shut_down(&mut self) {
         // The process is ending already, and has its exit reason.
         let _ended = self.handle(Input::Shutdown).await;
-        while let Some(pid) = self.terminations.keys().next().copied() {
-            self.end_termination(pid);
-        }
     }
 
     pub(super) const fn children(&self) -> &Children {
@@ -340,16 +337,21 @@ impl Shell {
                     stop_child(&self.node, self.pid, pid, shutdown).await;
                     Input::Stopped
                 }
-                Output::StopAll(children) => {
+                Output::StopAll(mut children) => {
                     let count = children.len();
                     noex_core::debug!(supervisor = %self.pid, count, "stopping all children");
                     self.fail_blocking_calls(&mut checks);
+                    // A second watch would take the reports of progress from the first.
+                    children.retain(|(pid, _)| !self.terminations.contains_key(pid));
                     for (pid, _) in &children {
                         self.unpark(*pid);
                     }
                     let kept = self.kept_by_pid();
                     let request = |pid| kept.get(&pid).is_some_and(drain);
                     stop_children_with(&self.node, self.pid, children, &request).await;
+                    while let Some((_, termination)) = self.terminations.pop_first() {
+                        termination.wait().await;
+                    }
                     let unfinished = self.close_finished_mailboxes();
                     Input::StoppedAll { unfinished }
                 }

@@ -1,8 +1,14 @@
 //! `Termination`: the stop of a dynamic child on request, which its supervisor does not wait for.
+//!
+//! A task replies, because the supervisor may be in a start or a stop that waits for the caller.
+
+use std::sync::Arc;
 
 use noex_core::call::ProcessWait;
 use noex_core::mailbox::Info;
 use noex_core::{LocalNode, Pid, ReplyTo};
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
 
 use super::TerminateChildError;
 use super::kept_child::{KeptChild, drain};
@@ -19,11 +25,19 @@ pub(super) struct Terminated(pub(super) Pid);
 /// A child that handles its last messages.
 #[derive(Debug)]
 pub(super) struct Termination {
-    pub(super) replies: Vec<TerminateReply>,
+    /// `None` once the child has ended.
+    open: Arc<Mutex<Option<Open>>>,
+    /// Closes when the task has finished.
+    running: oneshot::Receiver<()>,
+    _task: Tasks,
+}
+
+#[derive(Debug)]
+struct Open {
+    replies: Vec<TerminateReply>,
     kept: Option<KeptChild>,
     /// Lets the deadlock detector find a child that waits for one of the callers.
-    _wait: Option<ProcessWait>,
-    _time_limit: Tasks,
+    wait: Option<ProcessWait>,
 }
 
 impl Termination {
@@ -40,32 +54,69 @@ impl Termination {
             let _is_sent = ask_to_stop(node, supervisor, child);
         }
 
-        let wait = node.note_wait_for(child);
+        let open = Arc::new(Mutex::new(Some(Open {
+            replies: Vec::new(),
+            kept,
+            wait: node.note_wait_for(child),
+        })));
+        // A supervisor that is killed closes the mailbox at once.
+        let weak = Arc::downgrade(&open);
+        let (guard, running) = oneshot::channel();
         let node = node.clone();
-        let mut time_limit = Tasks::default();
-        time_limit.spawn(async move {
+        let mut task = Tasks::default();
+        // A panic ends the supervisor.
+        task.spawn(async move {
             // Most children have ended by now, and their link tells the supervisor.
             if child.creation() != node.creation() || node.is_alive(child) {
                 let stop = stop_child_with(&node, supervisor, child, shutdown, || Ok(()));
                 Box::pin(stop).await;
             }
+            // This precedes the callers' next requests.
             node.post(supervisor, Info::Other(Box::new(Terminated(child))));
+            if let Some(open) = weak.upgrade() {
+                finish(&open);
+            }
+            drop(guard);
         });
         Self {
-            replies: Vec::new(),
-            kept,
-            _wait: wait,
-            _time_limit: time_limit,
+            open,
+            running,
+            _task: task,
         }
     }
 
-    /// Frees the names of the child, and then replies.
+    /// Replies once the child has ended.
+    pub(super) fn add_caller(&self, reply: TerminateReply) {
+        match &mut *self.open.lock() {
+            Some(open) => open.replies.push(reply),
+            None => reply.send(Ok(())),
+        }
+    }
+
+    /// Waits until the child has ended or was killed, and the callers have their replies.
+    pub(super) async fn wait(self) {
+        let _closed = self.running.await;
+    }
+
+    /// Handles the exit of the child, unless the task has done so.
     pub(super) fn finish(self) {
-        if let Some(kept) = self.kept {
-            kept.finish();
-        }
-        for reply in self.replies {
-            reply.send(Ok(()));
-        }
+        finish(&self.open);
+    }
+}
+
+/// Frees the names of the child, and then replies.
+fn finish(open: &Mutex<Option<Open>>) {
+    // Nobody may continue before the names are free.
+    let mut locked = open.lock();
+    let Some(open) = locked.take() else {
+        return;
+    };
+    if let Some(kept) = open.kept {
+        kept.finish();
+    }
+    drop(locked);
+    drop(open.wait);
+    for reply in open.replies {
+        reply.send(Ok(()));
     }
 }

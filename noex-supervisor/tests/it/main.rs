@@ -17,3 +17,4 @@ mod stopping;
 mod supervisor;
 mod support;
 mod tasks;
+mod terminations;
