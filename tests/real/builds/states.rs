@@ -48,7 +48,7 @@ async fn accepted_shape(url: &str) {
     store_euros(url);
     let log = New.refusal("renamed", url);
     let (_, rest) = log
-        .split_once("noex store shapes account --accept ")
+        .split_once("noex store shapes STORE account --accept ")
         .unwrap();
     let id = &rest[..16];
     noex(&["store", "shapes", url, "account", "--accept", id])
