@@ -193,19 +193,16 @@ async fn contract_c102_a_running_node_keeps_the_fields_of_an_abandoned_canary() 
     let net = cluster(3).await;
     deploy::<Old>(&net, "a").await;
     deploy::<New>(&net, "c").await;
-    sleep(secs(5)).await;
-    let mut keys = Vec::new();
-    for key in 0..8 {
-        if set(&net, key, json!({ "bonus": 50 })).await["bonus"] == 50 {
-            keys.push(key);
-        }
+    // Only the canary stores the field, and it gets its share of the keys gradually.
+    let mut key = 0;
+    while set(&net, key, json!({ "bonus": 50 })).await["bonus"] != 50 {
+        key += 1;
+        assert!(key < 100, "the canary gets no key");
+        sleep(secs(2)).await;
     }
-    assert!(!keys.is_empty());
 
     net.stop("c").await;
-    for key in keys {
-        assert_eq!(set(&net, key, json!({ "cents": 1 })).await["bonus"], 50);
-    }
+    assert_eq!(set(&net, key, json!({ "cents": 1 })).await["bonus"], 50);
 }
 
 #[tokio::test(start_paused = true)]
@@ -379,6 +376,42 @@ fn a_field_is_only_carried_into_another_form_if_all_values_keep_their_meaning() 
     assert_eq!(carried(marked, address, None), Some(address));
     assert_eq!(carried(None, address, marked), None);
     assert_eq!(carried(address, marked, address), None);
+}
+
+/// Returns what is written if the `stored` list is `loaded`, and then `changed`.
+fn written_list(stored: &Value, loaded: &Value, changed: &Value) -> Value {
+    let [stored, loaded, state] = [stored, loaded, changed].map(|list| encode_state(list).unwrap());
+    let fields = Carried::find(&stored, &loaded, &AllLater).carried;
+    let reload = |_: &[u8]| Some(state.clone());
+    match fields.and_then(|mut fields| fields.add_to(&state, &reload)) {
+        Some(data) => decode_state(&data).unwrap(),
+        None => changed.clone(),
+    }
+}
+
+#[test]
+fn elements_that_differ_in_an_inner_order_do_not_exchange_their_fields() {
+    let (up, down) = (json!({ "at": [1, 2] }), json!({ "at": [2, 1] }));
+    let up_5 = json!({ "at": [1, 2], "note": 5 });
+    let down_9 = json!({ "at": [2, 1], "note": 9 });
+    let stored = json!([up_5, down_9]);
+    let (loaded, reversed) = (json!([up, down]), json!([down, up]));
+    let written = written_list(&stored, &loaded, &reversed);
+    assert_eq!(written, json!([down_9, up_5]));
+    let written = written_list(&stored, &loaded, &json!([down]));
+    assert_eq!(written, json!([down_9]));
+
+    // A set of such elements is loaded in another order, and so is a set within an element.
+    assert_eq!(written_list(&stored, &reversed, &reversed), reversed);
+    let written = written_list(&json!([up_5]), &json!([down]), &json!([down]));
+    assert_eq!(written, json!([{ "at": [2, 1], "note": 5 }]));
+}
+
+#[test]
+fn an_element_does_not_get_the_fields_of_one_with_a_shorter_list() {
+    let stored = json!([{ "at": [], "note": 5 }, { "at": [1], "note": 9 }]);
+    let loaded = json!([{ "at": [1] }, { "at": [] }]);
+    assert_eq!(written_list(&stored, &loaded, &loaded), loaded);
 }
 
 #[test]
