@@ -1,7 +1,8 @@
 //! Items with a stored message or a job that only a later release can handle.
 //!
-//! The first node of a release can send such messages to all items. So a host only takes them up to
-//! twice the average load, and the others wait for the next node of that release.
+//! The first node of a release can send such messages to all items, and so can each item that it
+//! takes. So an ordinary host only takes them up to twice the average load, and a canary takes a few.
+//! The others wait for the next node of that release.
 
 use std::time::Duration;
 
@@ -13,13 +14,17 @@ use tokio::time::Instant;
 
 use super::client::DistributedSupervisorCall;
 use super::server::{DistributedSupervisor, Posted, Role};
+use super::shares::share_of;
 use crate::plan::{Input, ItemId, Tier};
 
 /// How long a host has for its answer, and then counts an item that has not arrived.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A host with fewer items always has room.
+/// An ordinary host with fewer items always has room.
 const ITEMS_MIN: usize = 16;
+
+/// How many items a canary takes besides its share.
+const CANARY_ITEMS_MAX: usize = 16;
 
 /// Asks a host to take an item, if its release has a parameter.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -74,33 +79,50 @@ impl DistributedSupervisor {
         }
 
         let now = Instant::now();
-        self.promised.retain(|_, until| now < *until);
+        let own = cx.node().creation();
+        self.taken_for_arguments.retain(|item, expected_until| {
+            let holder = self.placement.holder(item);
+            now < *expected_until || holder.is_some_and(|holder| holder.node == own)
+        });
+        let has_room = match share_of(cx.node()).slots() {
+            None => self.is_below_twice_the_average(own),
+            Some(0) => false,
+            Some(_) => self.taken_for_arguments.len() < CANARY_ITEMS_MAX,
+        };
+        if !has_room {
+            return false;
+        }
+
+        let ArgumentQuestion { item, from, .. } = question;
+        self.taken_for_arguments
+            .insert(ItemId::clone(&item), now + ANSWER_TIMEOUT);
+        // Otherwise balancing could give the item back before its message is due.
+        self.handle(Input::StateRefused { item, by: from }, cx);
+        true
+    }
+
+    /// Lets a new share give back the items that this host has taken. The old hosts can run them.
+    pub(super) fn unpin_taken_for_arguments(&mut self) {
+        for item in self.taken_for_arguments.keys() {
+            self.placement.forget_refusals(item);
+        }
+    }
+
+    fn is_below_twice_the_average(&self, own: Creation) -> bool {
         let mut total = 0;
-        let mut own = 0;
+        let mut held = 0;
         for (item, holder) in self.placement.holders() {
             let Some(holder) = holder else {
                 continue;
             };
             total += 1;
-            if holder.node == cx.node().creation() || self.promised.contains_key(item) {
-                own += 1;
+            if holder.node == own || self.taken_for_arguments.contains_key(item) {
+                held += 1;
             }
         }
-        let is_other =
-            |node: &Creation| *node != cx.node().creation() && self.placement.is_host(*node);
+        let is_other = |node: &Creation| *node != own && self.placement.is_host(*node);
         let hosts = 1 + self.hosts.nodes().filter(is_other).count();
-        if own >= ITEMS_MIN && own * hosts >= 2 * total {
-            return false;
-        }
-
-        let ArgumentQuestion { item, from, .. } = question;
-        if self.placement.holder(&item).is_some() {
-            self.promised
-                .insert(ItemId::clone(&item), now + ANSWER_TIMEOUT);
-        }
-        // Otherwise balancing could give the item back before its message is due.
-        self.handle(Input::StateRefused { item, by: from }, cx);
-        true
+        held < ITEMS_MIN || held * hosts < 2 * total
     }
 }
 

@@ -120,7 +120,7 @@ pub struct DistributedSupervisor {
     /// The items that were taken over from other nodes, and are not logged yet.
     pub(super) taken_over: Vec<ItemId>,
     /// The items that this host has agreed to take for an argument, and until when it expects them.
-    pub(super) promised: SortedMap<ItemId, tokio::time::Instant>,
+    pub(super) taken_for_arguments: SortedMap<ItemId, tokio::time::Instant>,
     pub(super) role: Role,
     pub(super) watches_shares: bool,
 }
@@ -423,7 +423,7 @@ impl GenServer for DistributedSupervisor {
             tasks: Tasks::default(),
             handed_over: Vec::new(),
             taken_over: Vec::new(),
-            promised: SortedMap::new(),
+            taken_for_arguments: SortedMap::new(),
             role: Role::Active,
             watches_shares: false,
             name,

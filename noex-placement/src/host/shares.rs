@@ -119,6 +119,7 @@ impl DistributedSupervisor {
         }
         let share = share_of(cx.node()).slots();
         let pinned = self.servers.pinned();
+        self.unpin_taken_for_arguments();
         self.placement
             .handle_input(Input::OwnShare { share, pinned }, now());
         if self.role != Role::Active {

@@ -209,6 +209,11 @@ impl Placement {
         self.hosts.get(node).map(Host::tier)
     }
 
+    /// Takes back each [`Input::StateRefused`] for an item.
+    pub(crate) fn forget_refusals(&mut self, item: &ItemId) {
+        self.hosts.forget_refusals(item);
+    }
+
     /// Returns the holder of an item.
     pub(crate) fn holder(&self, item: &str) -> Option<ItemHolder> {
         self.items.get(item)?.holder

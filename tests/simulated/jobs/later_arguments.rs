@@ -1,11 +1,14 @@
 //! Deployments and rollbacks that add or remove a parameter of a cast and of a job.
 
+use noex::Share;
 use noex::prelude::*;
 use noex::store::{MessageFilter, MessageStatus, Store, WaitingMessage};
 use noex::testing::{TestCluster, cluster, delivered};
 use noex_core::EventKind;
+use noex_placement::holdings;
 use tokio::time::sleep;
 
+use crate::agent::{drain, remainder};
 use crate::lab::{events, secs};
 
 /// Declares a release of a wallet. `$number` makes its source differ from the others.
@@ -66,6 +69,10 @@ macro_rules! release {
 
             pub(super) async fn deploy(net: &noex::testing::TestCluster, node: &str) {
                 net.start(node).await;
+                host(net, node).await;
+            }
+
+            pub(super) async fn host(net: &noex::testing::TestCluster, node: &str) {
                 net.open_store(node).await.unwrap();
                 net.run_on(node, Wallet::host(())).await.unwrap();
             }
@@ -93,6 +100,13 @@ async fn after_a_canary() -> TestCluster {
     second::deploy(&net, "c").await;
     net.stop("c").await;
     net
+}
+
+/// Starts the second release on `c`, with a share of 10 slots.
+async fn start_canary(net: &TestCluster) {
+    net.start("c").await;
+    net.node("c").set_share(Share::percent(1.0));
+    second::host(net, "c").await;
 }
 
 async fn deposit(net: &TestCluster, key: u64, amount: u32, bonus: u32) {
@@ -173,6 +187,42 @@ async fn contract_c102_a_timer_and_a_job_with_a_later_argument_survive_a_rollbac
 
     second::deploy(&net, "c").await;
     assert_eq!(final_sums(&net).await.1, [101, 102]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c102_a_canary_takes_few_slots_for_a_later_argument() {
+    let net = with_first_release().await;
+    start_canary(&net).await;
+    for key in 0..30 {
+        deposit(&net, key, 100, 50).await;
+    }
+    sleep(secs(10)).await;
+    let all = holdings(net.node("c").local()).await;
+    let held: usize = all.iter().map(|holding| holding.held).sum();
+    assert_eq!(held, 10 + 16);
+
+    net.node("c").set_share(Share::OFF);
+    net.run_on("a", delivered()).await;
+    for key in 0..30 {
+        assert_eq!(sums(&net, key).await.1, [150]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c102_a_canary_at_zero_gives_back_the_queue_of_a_later_argument() {
+    let net = with_first_release().await;
+    net.stop("b").await;
+    second::deploy(&net, "b").await;
+    net.run_on("a", Wallet::of(1).order(2)).await.unwrap();
+    net.stop("b").await;
+    first::deploy(&net, "b").await;
+    start_canary(&net).await;
+    sleep(secs(12)).await;
+    assert_eq!(remainder(&net, "c").await.0, 1);
+
+    drain(&net, "c");
+    sleep(secs(12)).await;
+    assert_eq!(remainder(&net, "c").await.0, 0);
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
+use noex::__private::{JobFunction, JobFunctions};
 use noex::job::Failure;
 use noex::prelude::*;
 use noex::store::MessageFilter;
@@ -137,4 +138,20 @@ async fn contract_c102_a_new_step_runs_if_the_lost_one_is_declared_as_removed() 
     let net = half_done_order(0).await;
     replaced::deploy(&net).await;
     assert_eq!(final_effects(&net).await, ["charge", "audit", "ship"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c102_the_store_check_finds_a_renamed_step() {
+    let net = half_done_order(0).await;
+    let store = net.run_on("a", async { noex::store::Store::current() });
+    let rows = store.await.unwrap().rows();
+    let check = async |all: &[JobFunction]| all[0].check_jobs(&rows).await.unwrap();
+
+    let report = check(renamed::Order::ALL).await;
+    assert_eq!(report.failed, 1);
+    assert!(report.to_string().contains("\"charge\""), "{report}");
+    for all in [Order::ALL, declared::Order::ALL, replaced::Order::ALL] {
+        let report = check(all).await;
+        assert_eq!((report.jobs, report.failed), (1, 0), "{report}");
+    }
 }
