@@ -3,7 +3,9 @@
 //! Each field belongs to a place in the state, and is forgotten at the first write that lacks this
 //! place. `docs/design/versions.md` has the rules.
 
-use super::partners::{Search, fits, key_of, partners_by_key};
+use std::cell::LazyCell;
+
+use super::partners::{Search, key_of, partners_by_key};
 use crate::codec::msgpack::token::{MARK, Token};
 use crate::codec::preserve::Reload;
 use crate::codec::shape::Step;
@@ -209,12 +211,15 @@ impl<'a> Finder<'a> {
     fn list(&mut self, stored: &[Tree<'a>], loaded: &[Tree<'a>]) -> Option<Part> {
         let mut parts: Vec<Option<Part>> = loaded.iter().map(|_| None).collect();
         let partners = self.search.partners_in_list(stored, loaded);
+        let has_lookalike = LazyCell::new(|| lookalikes(loaded));
         self.lists += 1;
         for (index, (item, partner)) in stored.iter().zip(partners).enumerate() {
             if let Some(partner) = partner
-                && fits(item, &loaded[partner])
+                && let other = &loaded[partner]
+                && (agrees(item, other, Lists::Ordered)
+                    || (agrees(item, other, Lists::Unordered) && !has_lookalike[partner]))
             {
-                parts[partner] = self.element(index, item, &loaded[partner]);
+                parts[partner] = self.element(index, item, other);
             }
         }
         self.lists -= 1;
@@ -372,9 +377,40 @@ fn list_part(identities: Vec<Vec<u8>>, parts: Vec<Option<Part>>) -> Option<Part>
     Some(Part::List { len, elements })
 }
 
-/// Returns the contents of an element. The order within it doesn't count, because it can have sets.
+/// Returns the contents of an element. The order within it counts, so that `(1, 2)` is not `(2, 1)`.
+/// A set in memory keeps its order until it is changed.
 fn identity(item: &Tree<'_>) -> Vec<u8> {
-    item.sorted(Lists::Unordered)
+    item.sorted(Lists::Ordered)
+}
+
+/// Returns `true` if the two have the same values under all keys that both have.
+fn agrees<'a>(stored: &Tree<'a>, loaded: &Tree<'a>, lists: Lists) -> bool {
+    match (&stored.shape, &loaded.shape) {
+        _ if stored.bytes == loaded.bytes => true,
+        (Shape::Map(entries), Shape::Map(others)) => {
+            let mut pairs = entries.iter().zip(partners_by_key(entries, others));
+            pairs.all(|(entry, partner)| {
+                partner.is_none_or(|index| agrees(&entry.value, &others[index].value, lists))
+            })
+        }
+        (Shape::List(items), Shape::List(others)) => {
+            let mut pairs = items.iter().zip(others);
+            (items.len() == others.len() && pairs.all(|(one, two)| agrees(one, two, lists)))
+                || (lists == Lists::Unordered && stored.equals(loaded, lists))
+        }
+        _ => stored.is_same_leaf(loaded),
+    }
+}
+
+/// Returns for each element whether another one differs from it at most in an inner order.
+fn lookalikes(items: &[Tree<'_>]) -> Vec<bool> {
+    let contents = Vec::from_iter(items.iter().map(|item| item.sorted(Lists::Unordered)));
+    let mut counts: SortedMap<&[u8], usize> = SortedMap::new();
+    for content in &contents {
+        *counts.entry(content).or_default() += 1;
+    }
+    let has_lookalike = |content: &Vec<u8>| counts.get(content.as_slice()) != Some(&1);
+    contents.iter().map(has_lookalike).collect()
 }
 
 /// Returns `false` if the value may be that of a type such as `IpAddr` or `Uuid`, which a marked form
