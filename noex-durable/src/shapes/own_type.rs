@@ -36,12 +36,22 @@ impl OwnType {
         let conflict = conflict.trim_end_matches('.');
         let Self { protocol, name, .. } = self;
         let id = id_of(&self.shapes);
+        let kind = shell_word(protocol);
         Some(format!(
             "`{name}` would misread the stored states of `{protocol}`: {conflict}. If another \
              program has stored them, choose another `protocol`. If this type is right for them, \
-             run `noex store shapes {protocol} --accept {id}`"
+             run `noex store shapes STORE {kind} --accept {id}`"
         ))
     }
+}
+
+/// Quotes a name such as `shop::Latest<u64>`, in which a shell would find a redirection.
+fn shell_word(name: &str) -> String {
+    let is_plain = |char: char| char.is_alphanumeric() || "_-.:/".contains(char);
+    if !name.is_empty() && name.chars().all(is_plain) {
+        return name.to_owned();
+    }
+    format!("'{}'", name.replace('\'', r"'\''"))
 }
 
 fn entries_of(server_type: &ServerType, shapes: &Shapes) -> Vec<Entry> {

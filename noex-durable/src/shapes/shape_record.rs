@@ -101,9 +101,13 @@ impl ShapeRecord {
         missing
     }
 
-    /// Returns `true` if `program` is recorded, but must be appended again, because it is a rollback.
-    pub(crate) fn is_rolled_back_to(&self, program: &Shapes) -> bool {
-        self.shapes.contains(program) && compare(program, &self.shapes) == Verdict::New
+    /// Returns `true` if `program` is recorded, but must be appended again, because another program
+    /// has started since. Its `siblings` don't count, or each start would write.
+    pub(crate) fn must_repeat(&self, program: &Shapes, siblings: &[&Shapes]) -> bool {
+        let is_own = |last| siblings.contains(&last);
+        self.shapes.contains(program)
+            && !self.shapes.last().is_some_and(is_own)
+            && compare(program, &self.shapes) == Verdict::New
     }
 
     /// Returns why `program` would misread states that were written with the recorded shapes.
@@ -121,8 +125,12 @@ impl ShapeRecord {
         }
     }
 
-    /// Returns the data of a row that also has the `newer` entries, at its end.
+    /// Returns the data of a row that also has the `newer` entries, at its end. A repeated entry
+    /// replaces all earlier repeats, so that programs that take turns don't fill the record.
     pub(crate) fn with_newer(&self, newer: &[Entry]) -> Bytes {
+        if newer.iter().any(|entry| self.entries.contains(entry)) {
+            return encode(Self::default().missing(&self.entries).iter().chain(newer));
+        }
         encode(self.entries.iter().chain(newer))
     }
 

@@ -325,9 +325,10 @@ impl Protocol {
         let known = self.known.lock();
         let types = known.started.iter().chain(starting);
         let mut entries = known.record.missing(types.flat_map(|own| &own.entries));
+        let siblings = Vec::from_iter(known.started.iter().map(|own| &*own.shapes));
         if let Some(own) = starting
             && !is_previous(node)
-            && known.record.is_rolled_back_to(&own.shapes)
+            && known.record.must_repeat(&own.shapes, &siblings)
         {
             entries.push(Entry::shape(&own.shapes));
         }

@@ -24,13 +24,13 @@ pub enum Verdict {
 /// Compares the shapes of a `program` with the `recorded` ones, which start with the oldest.
 #[must_use]
 pub fn compare(program: &Shapes, recorded: &[Shapes]) -> Verdict {
-    if let Some(first) = recorded.iter().position(|entry| entry == program) {
-        // A rollback is recorded too, so that the next program is compared with the right shapes.
-        return if current(recorded, &|_| true).contains(&first) {
-            Verdict::Recorded
-        } else {
-            Verdict::New
-        };
+    if recorded.last() == Some(program) {
+        return Verdict::Recorded;
+    }
+    // A rollback and a renewed deployment are recorded too, so that the next program is compared
+    // with the right shapes.
+    if recorded.contains(program) {
+        return Verdict::New;
     }
 
     if let Some(refusal) = refusal_of_key(&program.key, recorded) {

@@ -53,7 +53,7 @@ types! {
     struct Aliased { id: u64, #[serde(alias = "nick")] name: String }
     struct Mailed { id: u64, name: String, mail: String }
     struct Flat { #[serde(flatten)] inner: Named }
-    struct Team<T> { members: HashMap<String, Vec<Role<T>>>, parts: Vec<Team<T>> }
+    struct Team<T> { members: HashMap<String, Vec<Role<T>>>, parts: Vec<Self> }
     enum Role<T> { Guest, Member(T) }
     #[serde(tag = "kind")]
     enum Tagged { One }
@@ -117,8 +117,12 @@ fn contract_c102_an_abandoned_canary_hides_no_rename() {
     assert_eq!(compare(&state::<Nick>(), &recorded), Verdict::New);
     recorded.push(state::<Nick>());
     assert_eq!(compare(&state::<Nick>(), &recorded), Verdict::Recorded);
-    assert_eq!(compare(&state::<Bare>(), &recorded), Verdict::Recorded);
     assert_refused(&state::<Named>(), &recorded, "lost `nick`");
+
+    // The canary was not abandoned after all.
+    assert_new(&state::<Bare>(), &recorded);
+    recorded.push(state::<Bare>());
+    assert_new(&state::<Named>(), &recorded);
 }
 
 #[test]

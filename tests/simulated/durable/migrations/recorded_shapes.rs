@@ -57,6 +57,8 @@ release!(with_note, "till", Account, euros, { euros: u64, note: Option<String> }
 release!(with_flag, "till", Account, euros, { euros: u64, is_open: Option<bool> });
 release!(other_program, "till", Account, visits, { #[serde(default)] visits: u64, page: Option<String> });
 release!(without_euros, "till", Account, euros, { #[serde(skip)] euros: u64 });
+release!(generic, "Till<u64>", Account, euros, { euros: u64 });
+release!(generic_swapped, "Till<u64>", Swapped, euros, { euros: u64 });
 release!(other_protocol, "drawer", Account, euros, { euros: u64 });
 
 use first::TillClient as _;
@@ -107,6 +109,13 @@ async fn record(net: &TestCluster) -> Option<RecordedShapes> {
 
 async fn shape_count(net: &TestCluster) -> usize {
     record(net).await.map_or(0, |record| record.shapes().len())
+}
+
+async fn row(net: &TestCluster) -> Row {
+    let store = store(net);
+    let keys = [Key::shapes("till")];
+    let rows = store.backend().read(&keys).await;
+    rows.unwrap().remove(0).unwrap().row
 }
 
 #[track_caller]
@@ -167,6 +176,36 @@ async fn contract_c102_a_rename_is_refused_after_an_abandoned_removal() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn contract_c102_a_removal_that_is_deployed_again_refuses_no_later_field() {
+    let net = in_use().await;
+    host::<without_euros::Till>(&net, "b").await.unwrap();
+    let mut sizes = Vec::new();
+    for _ in 0..2 {
+        restart(&net, "a").await;
+        host::<first::Till>(&net, "a").await.unwrap();
+        restart(&net, "b").await;
+        host::<without_euros::Till>(&net, "b").await.unwrap();
+        sizes.push(row(&net).await.data.unwrap().len());
+    }
+    assert_eq!(sizes[0], sizes[1], "the record must not grow");
+
+    restart(&net, "a").await;
+    host::<renamed::Till>(&net, "a").await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_command_in_a_refusal_quotes_the_protocol_name() {
+    let net = with_stores().await;
+    let first = async { generic::Till::start(Account::default()).name("one").await };
+    net.run_on("a", first).await.unwrap();
+    sleep(secs(1)).await;
+
+    let error = host::<generic_swapped::Till>(&net, "b").await.unwrap_err();
+    let command = "noex store shapes STORE 'Till<u64>' --accept ";
+    assert!(error.to_string().contains(command), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn contract_c102_a_protocol_without_states_refuses_no_release() {
     let net = with_stores().await;
     host::<first::Till>(&net, "a").await.unwrap();
@@ -204,7 +243,8 @@ async fn contract_c102_a_named_server_a_standby_and_a_distributed_child_are_refu
 #[tokio::test(start_paused = true)]
 async fn one_program_may_have_two_types_with_one_protocol() {
     let net = with_stores().await;
-    for _ in 0..2 {
+    let mut versions = Vec::new();
+    for _ in 0..3 {
         let start = async {
             first::Till::start(Account::default()).name("one").await?;
             sleep(secs(1)).await;
@@ -212,7 +252,9 @@ async fn one_program_may_have_two_types_with_one_protocol() {
         };
         net.run_on("a", start).await.unwrap();
         restart(&net, "a").await;
+        versions.push(row(&net).await.version);
     }
+    assert_eq!(versions[1], versions[2], "not each start may write");
 }
 
 #[tokio::test(start_paused = true)]
@@ -233,7 +275,7 @@ async fn contract_c102_an_accepted_shape_starts() {
     let net = in_use().await;
     let error = assert_refused(host::<renamed::Till>(&net, "b").await, &[]);
     let (_, id) = error
-        .split_once("noex store shapes till --accept ")
+        .split_once("noex store shapes STORE till --accept ")
         .unwrap();
 
     let store = store(&net);
@@ -250,15 +292,7 @@ async fn contract_c102_an_accepted_shape_starts() {
 async fn contract_c102_a_damaged_record_refuses_no_release() {
     let net = in_use().await;
     let store = store(&net);
-    let keys = [Key::shapes("till")];
-    let row = store
-        .backend()
-        .read(&keys)
-        .await
-        .unwrap()
-        .remove(0)
-        .unwrap()
-        .row;
+    let row = row(&net).await;
     let damaged = Row::plain(
         row.key,
         row.version.next(),
