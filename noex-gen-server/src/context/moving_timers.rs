@@ -109,11 +109,12 @@ struct MovingTimer {
     /// The time that is left. The clocks of two nodes can differ, so this is not a deadline.
     left: Duration,
     cast: Bytes,
+    delays_idle_stop: bool,
 }
 
 impl PendingWork {
-    /// Cancels the moved timers with the variant of `message`, which belongs to a new timer that can't
-    /// move. The program may set that one because a skipped field says that no timer is running.
+    /// Cancels the moved timers with the variant of `message`, which belongs to a new timer that a flag
+    /// guards. If the flag is a skipped field, it says that no timer is running.
     pub(super) fn replace_moved_timers(&self, node: &LocalNode, pid: Pid, message: &Message) {
         let mut replaced = Vec::new();
         if let Some(moving) = &mut self.state.lock().moving
@@ -161,7 +162,7 @@ impl PendingWork {
         let mut size = 0;
         for (timer, entry) in &entries {
             if let Entry::Once(once) = &**entry
-                && once.origin == Origin::Request
+                && once.origin != Origin::Start
                 && let Some(codec) = once.codec
                 && let Some(cast) = codec.encode(&once.message)
                 && size + TIMER_SIZE + cast.len() <= SIZE_MAX
@@ -171,6 +172,7 @@ impl PendingWork {
                     // A timer that is not running has expired, and waits in the mailbox.
                     left: node.read_timer(owner, *timer).unwrap_or_default(),
                     cast,
+                    delays_idle_stop: once.origin == Origin::Request,
                 });
             }
         }
@@ -240,7 +242,11 @@ impl PendingWork {
         let entry = Entry::Once(Once {
             message,
             trace: None,
-            origin: Origin::Request,
+            origin: if arrived.delays_idle_stop {
+                Origin::Request
+            } else {
+                Origin::Other
+            },
             codec: Some(codec),
         });
         let mut state = self.state.lock();

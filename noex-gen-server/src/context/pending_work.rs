@@ -217,7 +217,7 @@ pub(super) struct Once {
     pub(super) message: Message,
     pub(super) trace: Option<TraceContext>,
     pub(super) origin: Origin,
-    /// Set if the timer can move with the state, provided that its origin is a request.
+    /// Set if the timer can move with the state, unless its origin is the start.
     pub(super) codec: Option<&'static CastCodec>,
 }
 

@@ -89,6 +89,16 @@ impl<S: GenServer> Context<S> {
         self.start_once(delay, Message::cast::<S>(message), codec)
     }
 
+    /// The same for a timer that a flag guards. A skipped flag is `false` after a move, so this timer
+    /// replaces the moved ones for its handler.
+    #[doc(hidden)]
+    pub fn __cast_after_guarded(&self, delay: Duration, message: S::Cast) -> TimerRef {
+        let message = Message::cast::<S>(message);
+        self.pending_work()
+            .replace_moved_timers(self.node(), self.pid(), &message);
+        self.start_once(delay, message, const { CastCodec::of::<S>() })
+    }
+
     /// Sends `message` to the server itself after `delay`. It is passed to
     /// [`handle_info`](GenServer::handle_info) as an
     /// [`Info::Other`](noex_core::mailbox::Info::Other), as with OTP's `send_after`.
@@ -156,9 +166,6 @@ impl<S: GenServer> Context<S> {
     ) -> TimerRef {
         explorer::sets_timer(delay);
         let work = self.active_work();
-        if codec.is_none() {
-            work.replace_moved_timers(self.node(), self.pid(), &message);
-        }
         let last_message = self.last_message();
         work.start_once(self.node(), self.pid(), delay, message, last_message, codec)
     }

@@ -240,6 +240,103 @@ impl Guarded {
     }
 }
 
+/// Sets timers in the ways of an ordinary program, which never sets them again.
+#[derive(Default, Serialize, Deserialize)]
+struct Shop {
+    reserved: Vec<u32>,
+    expired: Vec<u32>,
+    is_locked: bool,
+    is_dirty: bool,
+    #[serde(skip)]
+    timer: Option<TimerRef>,
+}
+
+#[noex::server(entity, movable, protocol = "shop")]
+impl Shop {
+    fn init(_key: u64) -> Self {
+        Self::default()
+    }
+
+    fn check(&self, id: u32) -> Result<(), u32> {
+        if self.reserved.contains(&id) {
+            return Err(id);
+        }
+        Ok(())
+    }
+
+    fn expire_later(&mut self, id: u32, cx: &Context<Self>) {
+        self.reserved.push(id);
+        cx.cast_after(DELAY, ShopCast::Expire { id });
+    }
+
+    #[call]
+    fn reserve(&mut self, id: u32, cx: &mut Context<Self>) -> Result<(), u32> {
+        self.check(id)?;
+        self.is_dirty = true;
+        cx.cast_after(DELAY, ShopCast::Expire { id });
+        Ok(())
+    }
+
+    #[cast]
+    fn reserve_all(&self, ids: Vec<u32>, cx: &mut Context<Self>) {
+        for id in ids {
+            if self.check(id).is_ok() {
+                cx.cast_after(DELAY, ShopCast::Expire { id });
+            }
+        }
+    }
+
+    #[call]
+    fn reserve_by_helper(&mut self, id: u32, cx: &mut Context<Self>) {
+        self.expire_later(id, cx);
+    }
+
+    #[call]
+    fn reserve_with_warning(&self, id: u32, delay: Duration, cx: &mut Context<Self>) {
+        cx.cast_after(delay, ShopCast::Warn { id });
+    }
+
+    #[call]
+    fn reserve_with_reference(&mut self, id: u32, cx: &mut Context<Self>) {
+        self.timer = Some(cx.cast_after(DELAY, ShopCast::Expire { id }));
+    }
+
+    #[call]
+    fn lock(&mut self, cx: &mut Context<Self>) -> bool {
+        if self.is_locked {
+            return false;
+        }
+        self.is_locked = true;
+        cx.cast_after(DELAY, ShopCast::Unlock);
+        true
+    }
+
+    #[cast]
+    const fn unlock(&mut self) {
+        self.is_locked = false;
+    }
+
+    #[cast]
+    fn warn(&self, id: u32, cx: &mut Context<Self>) {
+        cx.cast_after(DELAY, ShopCast::Expire { id });
+    }
+
+    #[cast]
+    fn expire(&mut self, id: u32, cx: &mut Context<Self>) {
+        if let Some(timer) = self.timer {
+            assert!(cx.read_timer(timer).unwrap_or_default() <= DELAY);
+        }
+        self.reserved.retain(|other| *other != id);
+        self.expired.push(id);
+        self.expired.sort_unstable();
+    }
+
+    #[call]
+    fn expired(&self) -> Vec<u32> {
+        self.expired.clone()
+    }
+}
+
 #[derive(Clone, Copy)]
 enum Kind {
     Movable,
@@ -247,6 +344,7 @@ enum Kind {
     Child,
     Restoring,
     Guarded,
+    Shop,
 }
 
 /// A cluster with servers of one kind. The node "d" makes the calls.
@@ -271,6 +369,7 @@ impl Bells {
             Kind::Movable => _ = net.run_on(node, Movable::host(())).await.unwrap(),
             Kind::Restoring => _ = net.run_on(node, Restoring::host(())).await.unwrap(),
             Kind::Guarded => _ = net.run_on(node, Guarded::host(())).await.unwrap(),
+            Kind::Shop => _ = net.run_on(node, Shop::host(())).await.unwrap(),
             Kind::Stored => {
                 net.open_store(node).await.unwrap();
                 net.run_on(node, Stored::host(())).await.unwrap();
@@ -292,7 +391,9 @@ impl Bells {
     async fn set(&self, tone: u32) {
         let call = async {
             match self.kind {
-                Kind::Movable | Kind::Restoring | Kind::Guarded => Movable::of(1).set(tone).await,
+                Kind::Movable | Kind::Restoring | Kind::Guarded | Kind::Shop => {
+                    Movable::of(1).set(tone).await
+                }
                 Kind::Stored => Stored::of(1).set(tone).await,
                 Kind::Child => Child::at(Global("children/bell")).set(tone).await,
             }
@@ -303,7 +404,9 @@ impl Bells {
     async fn take(&self) -> Vec<u32> {
         let call = async {
             match self.kind {
-                Kind::Movable | Kind::Restoring | Kind::Guarded => Movable::of(1).take().await,
+                Kind::Movable | Kind::Restoring | Kind::Guarded | Kind::Shop => {
+                    Movable::of(1).take().await
+                }
                 Kind::Stored => Stored::of(1).take().await,
                 Kind::Child => Child::at(Global("children/bell")).take().await,
             }
@@ -452,4 +555,47 @@ async fn a_guarded_timer_replaces_a_moved_one_for_the_same_handler() {
     bells.net.run_on("d", begin).await.unwrap();
     assert_eq!(ticks_after_move(&bells, Way::Once).await, 1);
     assert_eq!(log.lines("cancelling the moved timers").len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c101_the_timers_of_branches_helpers_and_other_timers_move() {
+    let (log, _guard) = Log::start();
+    let bells = Bells::start(Kind::Shop).await;
+    let net = &bells.net;
+    let reserve = async {
+        let shop = Shop::of(1);
+        assert_eq!(shop.reserve(1).await, Ok(Ok(())));
+        shop.reserve_all(vec![2, 3]).unwrap();
+        shop.reserve_by_helper(4).await.unwrap();
+        shop.reserve_with_warning(5, secs(0)).await.unwrap();
+        shop.reserve_with_warning(6, DELAY).await.unwrap();
+        assert_eq!(shop.lock().await, Ok(true));
+    };
+    net.run_on("d", reserve).await;
+    sleep(secs(1)).await;
+    bells.deploy("a", "b").await;
+    bells.deploy("b", "c").await;
+
+    let shop = Shop::of(1);
+    assert_eq!(net.run_on("d", shop.lock()).await, Ok(false));
+    sleep(DELAY * 3).await;
+    let expired = net.run_on("d", shop.expired()).await;
+    assert_eq!(expired, Ok(vec![1, 2, 3, 4, 5, 6]));
+    assert_eq!(net.run_on("d", shop.lock()).await, Ok(true));
+    assert_eq!(log.lines("casts_unhandled"), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c101_a_new_timer_without_a_flag_cancels_no_moved_one() {
+    let bells = Bells::start(Kind::Shop).await;
+    let net = &bells.net;
+    let shop = Shop::of(1);
+    assert_eq!(net.run_on("d", shop.reserve(1)).await, Ok(Ok(())));
+    bells.deploy("a", "b").await;
+    assert_eq!(net.run_on("d", shop.reserve(2)).await, Ok(Ok(())));
+    net.run_on("d", shop.reserve_with_reference(3))
+        .await
+        .unwrap();
+    sleep(DELAY * 2).await;
+    assert_eq!(net.run_on("d", shop.expired()).await, Ok(vec![1, 2, 3]));
 }
