@@ -79,6 +79,12 @@ impl CallEdge {
         }
     }
 
+    /// Replaces the caller with the process at this address.
+    pub(super) const fn with_caller(mut self, caller: usize) -> Self {
+        self.caller = caller;
+        self
+    }
+
     /// Removes the caller, for a call whose sender does not wait for the reply yet.
     #[must_use]
     pub const fn without_caller(mut self) -> Self {

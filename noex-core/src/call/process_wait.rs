@@ -24,7 +24,30 @@ impl LocalNode {
     #[doc(hidden)]
     #[must_use]
     pub fn note_wait_for(&self, pid: Pid) -> Option<ProcessWait> {
+        self.note_wait(CallEdge::of_wait(self.process(pid)?.addr()))
+    }
+
+    /// Like [`note_wait_for`](Self::note_wait_for), for the process that waits for `reply`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn note_caller_waits_for<R: Send>(
+        &self,
+        reply: &mut ReplyTo<R>,
+        pid: Pid,
+    ) -> Option<ProcessWait> {
         let edge = CallEdge::of_wait(self.process(pid)?.addr());
+        self.note_wait(edge.with_caller(reply.caller()))
+    }
+
+    /// Returns `true` if `pid`, a process of this node, has made the call of `reply`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_caller<R: Send>(&self, reply: &mut ReplyTo<R>, pid: Pid) -> bool {
+        let process = self.process(pid);
+        process.is_some_and(|process| process.addr() == reply.caller())
+    }
+
+    fn note_wait(&self, edge: CallEdge) -> Option<ProcessWait> {
         if !edge.is_edge() {
             return None;
         }

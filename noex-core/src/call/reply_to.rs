@@ -82,6 +82,10 @@ impl<R: Send + 'static> ReplyTo<R> {
         Self(handle)
     }
 
+    pub(super) fn caller(&mut self) -> usize {
+        self.0.any_mut().caller()
+    }
+
     /// Creates a handle that answers no call.
     #[doc(hidden)]
     #[must_use]

@@ -266,7 +266,8 @@ impl Children {
 
     /// Returns the child `id` and those that were added after it, in order.
     pub(super) fn iter_from(&self, id: &str) -> impl DoubleEndedIterator<Item = &Child> {
-        let index = self.find(id).and(self.index_of(id)).unwrap_or(u64::MAX);
+        let index = self.find(id).and_then(|_| self.index_of(id));
+        let index = index.unwrap_or(u64::MAX);
         self.by_index.range(index..).map(|(_, child)| child)
     }
 

@@ -257,7 +257,8 @@ pub trait DynamicSupervisorClient: Dest<DynamicSupervisor> + Sync {
     /// pass the pid that it had before it exited.
     ///
     /// The child first handles its queued messages. Until it has exited, it is listed as running,
-    /// and counts towards `max_children`. The supervisor serves other requests meanwhile.
+    /// and counts towards `max_children`. The supervisor serves other requests meanwhile. A child
+    /// that terminates itself gets the reply at once.
     ///
     /// # Errors
     /// Fails with a [`TerminateChildError`].

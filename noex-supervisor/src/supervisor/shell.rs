@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use noex_core::log::Escaped;
 use noex_core::mailbox::Info;
-use noex_core::process::{Fault, Keep, KeptMailbox, ParkedMailbox};
+use noex_core::process::{Fault, Keep, KeptMailbox, ParkedMailbox, note_restarted_child};
 use noex_core::sorted::SortedMap;
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, report};
 use noex_gen_server::{Context, Flow, GenServer, HolderChange, StartError};
@@ -157,7 +157,7 @@ impl Shell {
             };
             Termination::begin(&self.node, self.pid, pid, *shutdown, kept)
         });
-        termination.add_caller(reply);
+        termination.add_caller(&self.node, pid, reply);
     }
 
     /// Handles an exit, a notice or a time-out. Returns whether the supervisor goes on.
@@ -245,6 +245,9 @@ impl Shell {
         if let Some(child) = child {
             let next = self.machine.after_exit(&child, now);
             log_exit(&self.node, self.pid, &child, pid, &exited, next);
+            if self.machine.is_ending() && matches!(next, AfterExit::Restarted { .. }) {
+                note_restarted_child(pid);
+            }
             if matches!(next, AfterExit::RestartedAfter(_)) && self.is_own_fault(&exited) {
                 self.record_failure(&child, Failure::Crash, &exited);
             }
@@ -434,6 +437,9 @@ impl Shell {
                 if self.machine.state(child) == Some(ChildState::Restarting) {
                     let next = AfterExit::Restarted { others: 0 };
                     log_exit(&self.node, self.pid, child, pid, &reason, next);
+                    if self.machine.is_ending() {
+                        note_restarted_child(pid);
+                    }
                 }
             }
         }

@@ -36,8 +36,8 @@ pub(super) struct Termination {
 struct Open {
     replies: Vec<TerminateReply>,
     kept: Option<KeptChild>,
-    /// Lets the deadlock detector find a child that waits for one of the callers.
-    wait: Option<ProcessWait>,
+    /// These let the deadlock detector find a child that waits for one of the callers.
+    waits: Vec<ProcessWait>,
 }
 
 impl Termination {
@@ -57,7 +57,7 @@ impl Termination {
         let open = Arc::new(Mutex::new(Some(Open {
             replies: Vec::new(),
             kept,
-            wait: node.note_wait_for(child),
+            waits: Vec::new(),
         })));
         // A supervisor that is killed closes the mailbox at once.
         let weak = Arc::downgrade(&open);
@@ -85,11 +85,15 @@ impl Termination {
         }
     }
 
-    /// Replies once the child has ended.
-    pub(super) fn add_caller(&self, reply: TerminateReply) {
+    /// Replies once `child` has ended, or at once if it is the caller itself.
+    pub(super) fn add_caller(&self, node: &LocalNode, child: Pid, mut reply: TerminateReply) {
         match &mut *self.open.lock() {
-            Some(open) => open.replies.push(reply),
-            None => reply.send(Ok(())),
+            Some(open) if !node.is_caller(&mut reply, child) => {
+                open.waits
+                    .extend(node.note_caller_waits_for(&mut reply, child));
+                open.replies.push(reply);
+            }
+            Some(_) | None => reply.send(Ok(())),
         }
     }
 
@@ -115,7 +119,7 @@ fn finish(open: &Mutex<Option<Open>>) {
         kept.finish();
     }
     drop(locked);
-    drop(open.wait);
+    drop(open.waits);
     for reply in open.replies {
         reply.send(Ok(()));
     }

@@ -22,6 +22,8 @@ struct Peer(Count);
 #[derive(Serialize, Deserialize)]
 enum Task {
     Sleep(Duration),
+    /// Only counts if the call is answered.
+    Call(Pid),
     Terminate(ServerRef<DynamicSupervisor>, Pid),
 }
 
@@ -46,6 +48,11 @@ impl GenServer for Peer {
     async fn handle_cast(&mut self, task: Task, _cx: &mut Context<Self>) -> Flow {
         match task {
             Task::Sleep(time) => sleep(time).await,
+            Task::Call(peer) => {
+                if Self::call(peer, |reply| reply).await.is_err() {
+                    return Flow::Continue;
+                }
+            }
             Task::Terminate(supervisor, pid) => supervisor.terminate_child(pid).await.unwrap(),
         }
         self.0.fetch_add(1, Ordering::Relaxed);
@@ -93,5 +100,57 @@ fn contract_c101_a_start_can_call_the_server_that_terminates_a_child() {
 
         assert_eq!(count.load(Ordering::Relaxed), 3);
         assert_eq!(supervisor.count_children().await.unwrap().specs, 2);
+    });
+}
+
+#[test]
+fn a_terminating_child_can_call_a_server_that_terminates_another_child() {
+    on_a_node(async |node: LocalNode| {
+        let count = Count::default();
+        let (supervisor, manager) = terminating(&node, &count).await;
+        let caller = supervisor.start_child(spec(&count, None)).await.unwrap();
+        Peer::cast(caller, Task::Call(manager)).unwrap();
+        supervisor.terminate_child(caller).await.unwrap();
+
+        assert_eq!(count.load(Ordering::Relaxed), 4);
+    });
+}
+
+#[test]
+fn a_child_that_calls_the_server_that_terminates_it_loses_only_that_call() {
+    on_a_node(async |node: LocalNode| {
+        let count = Count::default();
+        let supervisor = DynamicSupervisor::builder().start().await.unwrap();
+        let manager = supervisor.start_child(spec(&count, None)).await.unwrap();
+        let child = supervisor.start_child(spec(&count, None)).await.unwrap();
+        let began = Instant::now();
+        for task in [
+            Task::Sleep(MILLISECOND),
+            Task::Call(manager),
+            Task::Sleep(MILLISECOND),
+        ] {
+            Peer::cast(child, task).unwrap();
+        }
+        Peer::cast(manager, Task::Terminate(supervisor, child)).unwrap();
+
+        assert_eq!(node.ended(child).await, ExitReason::Shutdown);
+        Peer::call(manager, |reply| reply).await.unwrap();
+        assert_eq!(count.load(Ordering::Relaxed), 3);
+        assert_eq!(began.elapsed().as_secs(), 0);
+    });
+}
+
+#[test]
+fn a_child_that_terminates_itself_handles_its_queued_messages() {
+    on_a_node(async |node: LocalNode| {
+        let count = Count::default();
+        let supervisor = DynamicSupervisor::builder().start().await.unwrap();
+        let child = supervisor.start_child(spec(&count, None)).await.unwrap();
+        Peer::cast(child, Task::Terminate(supervisor.clone(), child)).unwrap();
+        Peer::cast(child, Task::Sleep(MILLISECOND)).unwrap();
+
+        assert_eq!(node.ended(child).await, ExitReason::Shutdown);
+        assert_eq!(count.load(Ordering::Relaxed), 2);
+        assert_eq!(supervisor.count_children().await.unwrap().specs, 0);
     });
 }

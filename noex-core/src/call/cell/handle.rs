@@ -204,6 +204,10 @@ impl<R> Handle<R> {
     pub(in crate::call) const fn any(&self) -> &AnyHandle {
         &self.any
     }
+
+    pub(in crate::call) const fn any_mut(&mut self) -> &mut AnyHandle {
+        &mut self.any
+    }
 }
 
 impl AnyHandle {
@@ -248,6 +252,20 @@ impl AnyHandle {
     fn take_own(&mut self) -> Option<Replier> {
         let cell = std::mem::replace(self.cell.get_mut(), std::ptr::null_mut());
         Self::open(cell)
+    }
+
+    /// Returns the address of the calling process, or 0 if that is not a process of this node.
+    pub(in crate::call) fn caller(&mut self) -> usize {
+        let mut caller = 0;
+        *self = match self.take_own() {
+            Some(Replier::Local(local)) => {
+                caller = local.caller();
+                Self::of(ManuallyDrop::new(local).0)
+            }
+            Some(Replier::Remote(remote)) => Self::remote(Some(remote)),
+            None => Self::empty(),
+        };
+        caller
     }
 
     fn take_remote(&mut self, is_taken: fn(&RemoteReplier) -> bool) -> Option<RemoteReplier> {
