@@ -55,7 +55,10 @@ pub(crate) fn accept(store: &str, kind: &str, id: &str) -> Outcome<ExitCode> {
         writeln!(stderr(), "noex: {NO_RECORD}")?;
         return Ok(ExitCode::FAILURE);
     }
-    print_line(&format!("done: a program with the shape {id} can start"))?;
+    print_line(&format!(
+        "done: a program with the shape {id} can start; no state is converted, and the ID is only \
+         checked by that program"
+    ))?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -32,7 +32,8 @@ pub use contained::{Contained, drop_contained};
 pub use entered::EnterGuard;
 #[doc(hidden)]
 pub use failed_exit::{
-    current_failure, note_failed_init, note_logged_failure, note_stop, report_unread_exit,
+    current_failure, note_failed_init, note_logged_failure, note_restarted_child, note_stop,
+    report_unread_exit,
 };
 pub use handle::Process;
 pub use keeping::KeptMessage;
@@ -59,8 +60,8 @@ pub(crate) use finish::fail_after_end;
 pub(crate) use keeping::Keeping;
 pub(crate) use overdue::StopLimit;
 pub(crate) use owned_children::OwnedChild;
-pub(crate) use panic::{catch_quietly, install_hook};
 pub use panic::{catch, catch_future, is_panic_quiet, note_panic};
+pub(crate) use panic::{catch_quietly, install_hook};
 pub(crate) use relations::{ExitEffect, Relations};
 pub(crate) use scope::{
     Scope, Unanswered, bind_thread, current_node, current_process, current_process_addr, discard,

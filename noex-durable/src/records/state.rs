@@ -393,7 +393,7 @@ impl RecordState {
             return Ok(preserved.clone());
         }
         let row = match &mut self.carrier {
-            Some(carrier) => carrier.store(snapshot.value, snapshot.data),
+            Some(carrier) => carrier.store(snapshot.value, &snapshot.data),
             None => snapshot.value.to_store(snapshot.data),
         };
         self.carrier.take_if(|carrier| carrier.is_empty());

@@ -59,9 +59,9 @@ impl Carrier {
     ///
     /// # Errors
     /// Those of `to_store`, which don't depend on the fields.
-    pub fn store(&mut self, state: &dyn Storable, own: Bytes) -> Result<EncodedState, CallError> {
+    pub fn store(&mut self, state: &dyn Storable, own: &Bytes) -> Result<EncodedState, CallError> {
         let plain = state.to_store(own.clone())?;
-        if let Some(data) = self.add_to(&plain, &own) {
+        if let Some(data) = self.add_to(&plain, own) {
             let format = self.format;
             return Ok(EncodedState { format, data });
         }

@@ -2,7 +2,7 @@
 
 use super::description::Shape;
 use super::key_change::key_change;
-use super::renames::{Rename, renames};
+use super::renames::{Rename, lost_alias, renames};
 use super::shapes::Shapes;
 
 /// An error names at most this many renames.
@@ -41,9 +41,20 @@ pub fn compare(program: &Shapes, recorded: &[Shapes]) -> Verdict {
         if recorded.iter().any(is_recorded) {
             continue;
         }
-        let found = renames(shape, &current_states(recorded, format), &program.removed);
+        let current = current_states(recorded, format);
+        let found = renames(shape, &current, &program.removed);
         if !found.is_empty() {
             return Verdict::Refused(refusal_of_state(program, format, &found));
+        }
+
+        let all = recorded.iter().enumerate();
+        let all = all.filter_map(|(index, entry)| Some((index, entry.of_format(format)?)));
+        if let Some(lost) = lost_alias(shape, &Vec::from_iter(all), &current, &program.removed) {
+            return Verdict::Refused(format!(
+                "it no longer reads `{lost}` in states of format {format}, and those that have not \
+                 changed since the rename still have that name. Keep the #[serde(alias)]. If no \
+                 such state is left, add `removed = [{lost:?}]` to #[noex::server]"
+            ));
         }
     }
     Verdict::New
@@ -110,7 +121,8 @@ fn refusal_of_state(program: &Shapes, format: u32, found: &[Rename]) -> String {
 
     let (subject, alternative) = if format == program.format {
         let next = format.saturating_add(1);
-        let migration = format!(", or write a migration to `format = {next}`");
+        let migration =
+            format!(", or set `format = {next}` and write a #[migrate(from = {format})]");
         ("its state".to_owned(), migration)
     } else {
         let old_type = format!("the type that #[migrate(from = {format})] reads");

@@ -28,11 +28,16 @@ fn change_at(path: &str, old: &Shape, new: &Shape) -> Option<String> {
 }
 
 /// Whether values of two different kinds can have the same bytes.
-const fn may_share_bytes(one: &Shape, other: &Shape) -> bool {
+fn may_share_bytes(one: &Shape, other: &Shape) -> bool {
+    if let (Shape::Enum(variants), Shape::Text) = (one, other) {
+        // Only a variant without fields is encoded as a text.
+        let may_be_text = |variant: &Field| matches!(variant.shape, Shape::Unit | Shape::Unknown);
+        return variants.iter().any(may_be_text);
+    }
     matches!(
         (one, other),
         (Shape::Unknown | Shape::Recursive(_), _)
-            | (Shape::Enum(_), Shape::Text | Shape::Map(..))
+            | (Shape::Enum(_), Shape::Map(..))
             | (Shape::List(_), Shape::Tuple(_) | Shape::Struct(_))
             | (Shape::Map(..), Shape::Struct(_))
             | (Shape::Bytes, Shape::WideInteger)

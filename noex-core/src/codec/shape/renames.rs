@@ -53,6 +53,43 @@ pub(super) fn renames(
     found
 }
 
+/// Returns the path of a stored name that a `current` shape still reads as an alias, and that `shape`
+/// lacks. `all` has the shapes of the format, with the same numbers as `current`.
+pub(super) fn lost_alias(
+    shape: &Shape,
+    all: &[(usize, &Shape)],
+    current: &[(usize, &Shape)],
+    removed: &[String],
+) -> Option<String> {
+    let mut found = None;
+    for_each_struct(shape, all, &mut |versions| {
+        let fields = || {
+            let others = versions.others.iter();
+            others.flat_map(|(number, fields)| fields.iter().map(move |field| (*number, field)))
+        };
+        let is_current = |number| current.iter().any(|(other, _)| *other == number);
+        let is_still_read = |name: &str| {
+            fields().any(|(number, field)| {
+                is_current(number)
+                    && field.has_name(name)
+                    && field.partner_in(versions.own).is_some()
+            })
+        };
+
+        // Only the single name of a field is known to have been written.
+        for (_, old) in fields().filter(|(_, field)| field.aliases.is_empty()) {
+            let path = versions.path_of(&old.name);
+            if old.partner_in(versions.own).is_none()
+                && !removed.contains(&path)
+                && is_still_read(&old.name)
+            {
+                found.get_or_insert(path);
+            }
+        }
+    });
+    found
+}
+
 fn fit(old: &Shape, new: &Shape) -> Fit {
     match (old, new) {
         (Shape::Unknown, _) | (_, Shape::Unknown) | (Shape::Text, Shape::Enum(_)) => Fit::Unknown,

@@ -35,7 +35,6 @@ impl Shapes {
 
     /// Returns the stored form, which is MessagePack with structs as arrays.
     #[must_use]
-    #[expect(clippy::missing_panics_doc, reason = "it can't panic")]
     pub fn to_bytes(&self) -> Vec<u8> {
         rmp_serde::to_vec(self).expect("shapes are plain data")
     }

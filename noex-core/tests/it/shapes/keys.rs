@@ -53,7 +53,7 @@ types! {
     enum Owner<T = Account> { Nobody, User(T), Team(u32) }
     enum Reordered { Team(u32), Robot(u32), User(Account), Nobody }
     enum Fewer { User(Account) }
-    enum Group { Nobody, User(Account), Group(u32) }
+    enum Grouped { Nobody, User(Account), Group(u32) }
     enum Aliased { Nobody, User(Account), #[serde(alias = "Team")] Group(u32) }
     enum Spare { Nobody, User(Account), #[serde(alias = "Crew")] Team(u32) }
 }
@@ -64,6 +64,7 @@ fn contract_c102_a_key_with_other_bytes_is_refused() {
     assert_refused::<Account<Picky>, Swapped<Picky>>("`tenant` has moved");
     assert_refused::<Owner, Owner<Swapped>>("`User.tenant` has moved");
     assert_refused::<u64, String>("it has another type");
+    assert_refused::<String, Fewer>("it has another type");
     assert_refused::<u64, u128>("it has another type");
     assert_refused::<u32, Shorter>("it has another type");
     assert_refused::<Account, Account<String>>("`tenant` has another type");
@@ -72,7 +73,7 @@ fn contract_c102_a_key_with_other_bytes_is_refused() {
     assert_refused::<Optional, Longer>("`region` is always written");
     assert_refused::<Owner, Owner<Longer>>("`User.region` is new");
     assert_refused::<(u32, u32), (u32, u32, Option<u8>)>("`2` is new");
-    assert_refused::<Owner, Group>("#[serde(rename = \"Team\")]");
+    assert_refused::<Owner, Grouped>("#[serde(rename = \"Team\")]");
     assert_refused::<Owner, Aliased>("`Team` is gone, and `Group` is new");
 }
 

@@ -80,7 +80,7 @@ pub(super) type Picky = Parsed<99>;
 #[test]
 fn wrappers_and_the_names_of_types_leave_no_trace() {
     #[derive(Serialize, Deserialize)]
-    struct Wrapped(Option<Box<Arc<Point>>>);
+    struct Wrapped(Box<Option<Arc<Point>>>);
     #[derive(Serialize, Deserialize)]
     struct Other {
         #[serde(rename = "x")]

@@ -160,3 +160,15 @@ fn a_field_that_the_state_has_is_not_removed() {
     assert!(program.removes(&[Name("nick"), Name("zip")]));
     assert!(!program.removes(&[Name("nick"), Name("name")]));
 }
+
+#[test]
+fn contract_c102_an_alias_for_a_stored_name_cannot_be_dropped_silently() {
+    let mut recorded = vec![state::<Nick>(), state::<Aliased>()];
+    assert_refused(&state::<Named>(), &recorded, "Keep the #[serde(alias)]");
+    assert_refused(&state::<Mailed>(), &recorded, "`nick`");
+    assert_new(&state::<Bare>(), &recorded);
+    assert_new(&removing::<Named>(&["nick"]), &recorded);
+
+    recorded.push(removing::<Named>(&["nick"]));
+    assert_new(&state::<Mailed>(), &recorded);
+}

@@ -391,11 +391,13 @@ fn written_list(stored: &Value, loaded: &Value, changed: &Value) -> Value {
 
 #[test]
 fn elements_that_differ_in_an_inner_order_do_not_exchange_their_fields() {
-    let (up, down) = (json!({ "at": [1, 2] }), json!({ "at": [2, 1] }));
+    let up = json!({ "at": [1, 2] });
+    let down = json!({ "at": [2, 1] });
     let up_5 = json!({ "at": [1, 2], "note": 5 });
     let down_9 = json!({ "at": [2, 1], "note": 9 });
     let stored = json!([up_5, down_9]);
-    let (loaded, reversed) = (json!([up, down]), json!([down, up]));
+    let loaded = json!([up, down]);
+    let reversed = json!([down, up]);
     let written = written_list(&stored, &loaded, &reversed);
     assert_eq!(written, json!([down_9, up_5]));
     let written = written_list(&stored, &loaded, &json!([down]));
