@@ -2,7 +2,8 @@
 //! that this release lacks.
 //!
 //! A release appends its parameters, and then itself. So a parameter that follows its entry has been
-//! added by a later release. It has removed those that precede its entry.
+//! added by a later release. It has removed those that precede its entry, except for those that the
+//! entry lists: the release that ran before it was waiting for these too.
 
 use noex_core::codec::arguments_of;
 use noex_gen_server::durable::Parameters;
@@ -15,6 +16,9 @@ const RELEASE: u8 = b'r';
 const WITH_PLAIN_DEFAULT: u8 = b'd';
 const PARAMETER: u8 = b'p';
 
+/// Precedes each parameter that follows the hash of a release.
+const SEPARATOR: u8 = 0;
+
 /// An argument for which the handler has no parameter.
 #[derive(Debug)]
 pub(super) struct UnknownArgument {
@@ -26,7 +30,7 @@ pub(super) struct UnknownArgument {
 /// What the record says about an [`UnknownArgument`].
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Origin {
-    /// A later release has added the parameter, and would miss the value.
+    /// A later release, or one that was rolled back, has the parameter, and would miss the value.
     Later,
     /// The handler can run without it, or the order of the releases is not known.
     Dispensable,
@@ -34,7 +38,15 @@ pub(super) enum Origin {
     Unrecorded,
 }
 
-/// Returns the entries of a release.
+/// The entry of a release.
+#[derive(Clone, Copy)]
+struct Release<'a> {
+    entry: &'a [u8],
+    hash: u64,
+    listed: &'a [u8],
+}
+
+/// Returns the entries for the parameters of a release.
 pub(super) fn entries(own: &Parameters) -> Vec<Vec<u8>> {
     let mut entries = Vec::new();
     for (handler, parameters) in own.handlers {
@@ -48,10 +60,44 @@ pub(super) fn entries(own: &Parameters) -> Vec<Vec<u8>> {
             entries.push(entry);
         }
     }
-    if !own.handlers.is_empty() {
-        entries.push(release_entry(own));
-    }
     entries
+}
+
+/// Returns the entry of a release, if `recorded` lacks it.
+pub(super) fn new_release(own: &Parameters, recorded: &[&[u8]]) -> Option<Vec<u8>> {
+    if own.handlers.is_empty() || releases(recorded).any(|it| it.hash == own.release) {
+        return None;
+    }
+    let previous = releases(recorded).next_back();
+    let mut awaited = Vec::new();
+    for (_, path) in recorded.iter().copied().filter_map(parameter_of) {
+        if previous.is_some_and(|previous| previous.waits_for(path, recorded))
+            && !str::from_utf8(path).is_ok_and(|path| has_parameter(own, path))
+            && !awaited.contains(&path)
+        {
+            awaited.push(path);
+        }
+    }
+
+    let mut entry = vec![RELEASE];
+    entry.extend(own.release.to_be_bytes());
+    for path in awaited {
+        entry.push(SEPARATOR);
+        entry.extend(path);
+    }
+    Some(entry)
+}
+
+/// Returns the entry of a release, if it is recorded, but another program has started since.
+/// `siblings` are the releases of the other types that this program runs under the protocol name.
+pub(super) fn repeated_release(
+    own: &Parameters,
+    siblings: &[u64],
+    recorded: &[&[u8]],
+) -> Option<Vec<u8>> {
+    let last = releases(recorded).next_back()?.hash;
+    let release = releases(recorded).find(|it| it.hash == own.release)?;
+    (last != own.release && !siblings.contains(&last)).then(|| release.entry.to_vec())
 }
 
 /// Returns the arguments of a `stored` cast that its handler would drop. A cast without a handler
@@ -82,32 +128,54 @@ pub(super) fn has_parameter(own: &Parameters, path: &str) -> bool {
 impl UnknownArgument {
     /// `recorded` has the entries of the record, oldest first.
     pub(super) fn origin(&self, own: &Parameters, recorded: &[&[u8]]) -> Origin {
-        let release = release_entry(own);
-        let mut is_after_own = false;
-        for entry in recorded {
-            match entry.split_first() {
-                Some((&RELEASE, _)) => is_after_own |= *entry == release,
-                Some((&kind, path)) if path == self.path.as_bytes() => {
-                    let is_default = self.is_zero && kind == WITH_PLAIN_DEFAULT;
-                    return if is_after_own && !is_default {
-                        Origin::Later
-                    } else {
-                        Origin::Dispensable
-                    };
-                }
-                Some(_) | None => {}
-            }
+        let mut parameters = recorded.iter().copied().filter_map(parameter_of);
+        let Some((kind, path)) = parameters.find(|(_, path)| *path == self.path.as_bytes()) else {
+            return Origin::Unrecorded;
+        };
+        // Until its entry is written, a release waits for the same parameters as the previous one.
+        let release = releases(recorded).find(|it| it.hash == own.release);
+        let release = release.or_else(|| releases(recorded).next_back());
+        let is_awaited = release.is_some_and(|release| release.waits_for(path, recorded));
+        let is_default = self.is_zero && kind == WITH_PLAIN_DEFAULT;
+        if is_awaited && !is_default {
+            Origin::Later
+        } else {
+            Origin::Dispensable
         }
-        Origin::Unrecorded
     }
+}
+
+impl<'a> Release<'a> {
+    fn of(entry: &'a [u8]) -> Option<Self> {
+        let (hash, listed) = entry.strip_prefix(&[RELEASE])?.split_first_chunk()?;
+        Some(Self {
+            entry,
+            hash: u64::from_be_bytes(*hash),
+            listed,
+        })
+    }
+
+    /// Returns `true` if this release lacks a recorded parameter, but has not removed it.
+    fn waits_for(self, path: &[u8], recorded: &[&[u8]]) -> bool {
+        let earlier = recorded.iter().copied().take_while(|it| *it != self.entry);
+        let mut earlier = earlier.filter_map(parameter_of);
+        let mut listed = self.listed.split(|byte| *byte == SEPARATOR);
+        listed.any(|it| it == path) || earlier.all(|(_, it)| it != path)
+    }
+}
+
+fn releases<'a>(recorded: &[&'a [u8]]) -> impl DoubleEndedIterator<Item = Release<'a>> {
+    recorded.iter().copied().filter_map(Release::of)
+}
+
+/// Returns the first byte and the path, if this is the entry of a parameter.
+fn parameter_of(entry: &[u8]) -> Option<(u8, &[u8])> {
+    let (&kind, path) = entry.split_first()?;
+    matches!(kind, PARAMETER | WITH_PLAIN_DEFAULT).then_some((kind, path))
 }
 
 fn path(handler: &str, parameter: &str) -> String {
     format!("{handler}.{parameter}")
-}
-
-fn release_entry(own: &Parameters) -> Vec<u8> {
-    [&[RELEASE][..], &own.release.to_be_bytes()].concat()
 }
 
 #[cfg(test)]
@@ -137,9 +205,31 @@ mod tests {
         release: 3,
         ..FIRST
     };
+    const FOURTH: Parameters = Parameters {
+        release: 4,
+        ..FIRST
+    };
+    const SECOND_FIXED: Parameters = Parameters {
+        release: 5,
+        ..SECOND
+    };
+
+    /// Returns the record after these releases have started.
+    fn record(releases: &[Parameters]) -> Vec<Vec<u8>> {
+        let mut record: Vec<Vec<u8>> = Vec::new();
+        for own in releases {
+            let recorded = Vec::from_iter(record.iter().map(Vec::as_slice));
+            let mut newer = entries(own);
+            newer.retain(|entry| !record.contains(entry));
+            newer.extend(new_release(own, &recorded));
+            newer.extend(repeated_release(own, &[], &recorded));
+            record.extend(newer);
+        }
+        record
+    }
 
     fn origins(own: &Parameters, releases: &[Parameters], cast: &Value) -> Vec<Origin> {
-        let recorded = Vec::from_iter(releases.iter().flat_map(entries));
+        let recorded = record(releases);
         let recorded = Vec::from_iter(recorded.iter().map(Vec::as_slice));
         let stored = encode_value(&json!({ "cast": cast })).unwrap();
         let unknown = unknown_arguments(own, &stored);
@@ -155,6 +245,35 @@ mod tests {
         assert_eq!(origins(&THIRD, &all, &cast), [Origin::Dispensable]);
         assert_eq!(origins(&FIRST, &[FIRST], &cast), [Origin::Unrecorded]);
         assert_eq!(origins(&FIRST, &[SECOND], &cast), [Origin::Dispensable]);
+    }
+
+    #[test]
+    fn only_the_successor_of_a_release_with_the_parameter_removes_it() {
+        let cast = json!({ "Add": { "bonus": 5 } });
+        let after = |releases: &[Parameters]| origins(&FOURTH, releases, &cast);
+        for waiting in [
+            &[FIRST, SECOND, FIRST][..],
+            &[FIRST, SECOND, FIRST, FOURTH],
+            &[FIRST, SECOND, FIRST, THIRD, FOURTH],
+            &[FIRST, SECOND, FIRST, FOURTH, SECOND, FOURTH],
+        ] {
+            assert_eq!(after(waiting), [Origin::Later]);
+        }
+        for removing in [
+            &[FIRST, SECOND, THIRD, FOURTH][..],
+            &[FIRST, SECOND, FIRST, SECOND, FOURTH],
+            &[FIRST, SECOND, FOURTH, FIRST, FOURTH],
+            &[FIRST, SECOND, FIRST, THIRD, SECOND_FIXED, FOURTH],
+        ] {
+            assert_eq!(after(removing), [Origin::Dispensable]);
+        }
+    }
+
+    #[test]
+    fn a_restart_of_the_latest_release_adds_nothing() {
+        assert_eq!(record(&[FIRST, SECOND, SECOND]), record(&[FIRST, SECOND]));
+        let rollback = record(&[FIRST, SECOND, FIRST]);
+        assert_eq!(record(&[FIRST, SECOND, FIRST, FIRST]), rollback);
     }
 
     #[test]
@@ -175,6 +294,8 @@ mod tests {
     #[test]
     fn the_entries_have_a_fixed_format() {
         let expected = [&b"dAdd.bonus"[..], b"pAdd.cap", b"r\0\0\0\0\0\0\0\x02"];
-        assert_eq!(entries(&SECOND), expected);
+        assert_eq!(record(&[SECOND]), expected);
+        let hotfix = record(&[FIRST, SECOND, FIRST, THIRD]).pop().unwrap();
+        assert_eq!(hotfix, b"r\0\0\0\0\0\0\0\x03\0Add.bonus\0Add.cap");
     }
 }

@@ -178,25 +178,25 @@ impl LaterArguments {
 
 impl LaterArgument {
     /// Asks the host of `item` to hand it over to a node that knows the argument.
-    pub(crate) fn ask_for_other_host(&self, node: &LocalNode, item: Arc<str>) {
+    pub(crate) fn ask_for_other_host(&self, node: &LocalNode, item: &Arc<str>) {
         let shared = node.extension_or_default::<LaterArguments>();
         let now = Instant::now();
         let mut asked = shared.asked.lock();
         if asked
-            .get(&item)
+            .get(item)
             .is_some_and(|last| now < *last + RETRY_INTERVAL)
         {
             return;
         }
         asked.retain(|_, last| now < *last + RETRY_INTERVAL);
-        asked.insert(Arc::clone(&item), now);
+        asked.insert(Arc::clone(item), now);
         drop(asked);
 
         let hosts = shared.hosts.lock().clone();
         for (name, host) in &hosts {
             if item.starts_with(&**name) {
                 let request = AwaitedArgument {
-                    item: Arc::clone(&item),
+                    item: Arc::clone(item),
                     argument: self.clone(),
                 };
                 node.post(*host, Info::Other(Box::new(request)));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use noex_core::codec::shape::Shapes;
-use noex_gen_server::durable::ServerType;
+use noex_gen_server::durable::{Parameters, ServerType};
 
 use super::arguments;
 use super::shape_record::{Entry, ShapeRecord, id_of};
@@ -14,6 +14,8 @@ pub(crate) struct OwnType {
     /// The name of the Rust type.
     pub(super) name: &'static str,
     pub(super) shapes: Arc<Shapes>,
+    pub(super) parameters: &'static Parameters,
+    /// Those that don't depend on the record.
     pub(super) entries: Vec<Entry>,
 }
 
@@ -24,6 +26,7 @@ impl OwnType {
         Self {
             protocol: server_type.protocol,
             name: server_type.name,
+            parameters: server_type.parameters,
             entries: entries_of(server_type, &shapes),
             shapes: Arc::new(shapes),
         }

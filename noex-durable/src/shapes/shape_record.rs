@@ -126,12 +126,17 @@ impl ShapeRecord {
     }
 
     /// Returns the data of a row that also has the `newer` entries, at its end. A repeated entry
-    /// replaces all earlier repeats, so that programs that take turns don't fill the record.
+    /// replaces the earlier repeats in its part, so that programs that take turns don't fill the
+    /// record.
     pub(crate) fn with_newer(&self, newer: &[Entry]) -> Bytes {
-        if newer.iter().any(|entry| self.entries.contains(entry)) {
-            return encode(Self::default().missing(&self.entries).iter().chain(newer));
+        let repeats = Vec::from_iter(newer.iter().filter(|entry| self.entries.contains(entry)));
+        let mut kept = Vec::new();
+        for entry in &self.entries {
+            if repeats.iter().all(|repeat| repeat.0 != entry.0) || !kept.contains(&entry) {
+                kept.push(entry);
+            }
         }
-        encode(self.entries.iter().chain(newer))
+        encode(kept.into_iter().chain(newer))
     }
 
     /// Returns the data of a row that also has the `older` entries, at its beginning.
@@ -185,6 +190,17 @@ mod tests {
             record.entries,
             [&later[..], &[Entry::accepted("a")]].concat()
         );
+    }
+
+    #[test]
+    fn a_repeat_only_replaces_those_of_its_own_part() {
+        let [a, b] = ["a", "b"].map(|value| Entry::new("one", value));
+        let other = Entry::new("other", "x");
+        let mut record = ShapeRecord::default();
+        for entry in [&a, &b, &other, &other, &a, &b, &a, &b] {
+            record = record_of(record.with_newer(std::slice::from_ref(entry)));
+        }
+        assert_eq!(record.entries, [a, b.clone(), other.clone(), other, b]);
     }
 
     #[test]

@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
+use super::arguments::{self, new_release, repeated_release};
 use super::later_arguments::LaterArguments;
 use super::own_type::OwnType;
 use super::shape_record::{Entry, ShapeRecord};
@@ -324,13 +325,27 @@ impl Protocol {
     fn unrecorded(&self, node: &LocalNode, starting: Option<&OwnType>) -> Vec<Entry> {
         let known = self.known.lock();
         let types = known.started.iter().chain(starting);
-        let mut entries = known.record.missing(types.flat_map(|own| &own.entries));
-        let siblings = Vec::from_iter(known.started.iter().map(|own| &*own.shapes));
+        let mut entries = known
+            .record
+            .missing(types.clone().flat_map(|own| &own.entries));
+        let recorded = Vec::from_iter(known.record.part(arguments::PART).map(|entry| &entry[..]));
+        let release_entry = |value: Vec<u8>| Entry::new(arguments::PART, value);
+        for own in types {
+            let entry = new_release(own.parameters, &recorded).map(release_entry);
+            let entry = entry.filter(|entry| !entries.contains(entry));
+            entries.extend(entry);
+        }
+
         if let Some(own) = starting
             && !is_previous(node)
-            && known.record.must_repeat(&own.shapes, &siblings)
         {
-            entries.push(Entry::shape(&own.shapes));
+            let siblings = Vec::from_iter(known.started.iter().map(|own| &*own.shapes));
+            if known.record.must_repeat(&own.shapes, &siblings) {
+                entries.push(Entry::shape(&own.shapes));
+            }
+            let siblings = Vec::from_iter(known.started.iter().map(|own| own.parameters.release));
+            entries
+                .extend(repeated_release(own.parameters, &siblings, &recorded).map(release_entry));
         }
         entries
     }

@@ -226,6 +226,34 @@ async fn contract_c102_a_canary_at_zero_gives_back_the_queue_of_a_later_argument
 }
 
 #[tokio::test(start_paused = true)]
+async fn contract_c102_a_later_argument_still_waits_after_a_rollback_and_a_hotfix() {
+    let net = after_a_canary().await;
+    net.stop("b").await;
+    first::deploy(&net, "b").await;
+    deposit(&net, 1, 100, 50).await;
+    net.stop("b").await;
+    third::deploy(&net, "b").await;
+    sleep(secs(10)).await;
+    assert_eq!(sums(&net, 1).await, (3, vec![]));
+
+    second::deploy(&net, "c").await;
+    assert_eq!(final_sums(&net).await, (2, vec![150]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c102_an_old_node_that_restarts_in_a_deployment_does_not_prevent_a_removal() {
+    let net = after_a_canary().await;
+    net.stop("b").await;
+    first::deploy(&net, "b").await;
+    net.stop("b").await;
+    second::deploy(&net, "b").await;
+    net.stop("b").await;
+    third::deploy(&net, "b").await;
+    deposit(&net, 1, 100, 50).await;
+    assert_eq!(final_sums(&net).await, (3, vec![100]));
+}
+
+#[tokio::test(start_paused = true)]
 async fn contract_c102_the_argument_of_a_removed_parameter_is_dropped() {
     let net = after_a_canary().await;
     net.stop("b").await;

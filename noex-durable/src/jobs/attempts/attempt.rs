@@ -409,7 +409,7 @@ impl Attempt {
                 function: self.0.function,
                 number,
             };
-            argument.ask_for_other_host(self.node(), address.item().into());
+            argument.ask_for_other_host(self.node(), &address.item().into());
         }
         Err(Failure::undecodable(cause_of_wait(argument.name())))
     }

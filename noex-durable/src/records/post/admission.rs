@@ -35,12 +35,13 @@ impl PostShell<'_> {
             let reason = waiting.error.as_deref().unwrap_or_default();
             report!(
                 warn, record.node(), EventKind::MessageWaits, %kind, ?key, %from, cast, reason,
-                "durable message waits for a later release, and so do later messages of its sender"
+                "durable message waits for a later release, and so do later messages of its \
+                 sender: deploy one with the parameter; with a leading `_`, it drops the value"
             );
         }
         self.change_stored(row.id.clone(), Some(waiting));
         if let Some(item) = record.item() {
-            argument.ask_for_other_host(record.node(), item);
+            argument.ask_for_other_host(record.node(), &item);
         }
     }
 
