@@ -390,13 +390,13 @@ async fn late_request(signals: &mut StopSignals, root_failure: &RootFailure) {
     noex_core::info!(cause, "the shutdown now has a deadline");
 }
 
-fn report_killed(node: &LocalNode, killed: u64) {
+fn report_killed(node: &LocalNode, servers: u64) {
     report!(
         error,
         *node,
         EventKind::UncleanStop,
-        killed,
-        "servers were killed because they did not stop in time: exiting with a failure; earlier \
+        servers,
+        "servers have lost work because they did not stop in time: exiting with a failure; earlier \
          lines name them, and NOEX_STOP_TIMEOUT gives them more time"
     );
 }

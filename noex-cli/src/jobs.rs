@@ -9,7 +9,7 @@ use noex_durable::{JobGroup, JobGroups, Selection, all_controls, job_function_of
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::messages::{self, Query, now, print_lines, warn_of_unknown_kind};
+use crate::messages::{Query, now, print_kind, print_lines, warn_of_unknown_kind};
 use crate::states::{Outcome, run};
 
 /// How many groups of a function are printed.
@@ -60,10 +60,14 @@ pub(crate) fn count(store: &str) -> Outcome<ExitCode> {
 
 /// Prints the jobs that the query selects.
 pub(crate) fn list(store: &str, query: &Query) -> Outcome<ExitCode> {
-    if query.kind.is_some() {
-        return messages::list(store, query);
-    }
     run(store, "no job is selected", async |rows, out| {
+        if let Some(kind) = &query.kind {
+            let has_jobs = print_kind(rows, out, query, kind).await? > 0;
+            if !has_jobs {
+                warn_of_unknown_kind(rows, Some(kind)).await?;
+            }
+            return Ok(has_jobs);
+        }
         let mut count = 0;
         for backlog in functions(rows).await? {
             count += print_lines(rows, out, &(query.filter)(&backlog.kind)).await?;

@@ -147,7 +147,12 @@ pub(crate) async fn kinds(rows: &dyn Rows) -> Outcome<BTreeSet<String>> {
 }
 
 /// Returns the number of selected messages.
-async fn print_kind(rows: &dyn Rows, out: &mut Output, query: &Query, kind: &str) -> Outcome<u64> {
+pub(crate) async fn print_kind(
+    rows: &dyn Rows,
+    out: &mut Output,
+    query: &Query,
+    kind: &str,
+) -> Outcome<u64> {
     let filter = (query.filter)(kind);
     if !query.is_count {
         return print_lines(rows, out, &filter).await;

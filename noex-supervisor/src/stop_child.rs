@@ -149,12 +149,10 @@ fn log_unsent(child: Pid, sent: Result<(), RouteError>) {
 fn note_overdue(node: &LocalNode, pid: Pid) {
     node.count_overdue_kill(pid);
     node.note_overdue_child(pid);
-    let info = node.process_info(pid);
-    let server = info.as_ref().and_then(|info| info.server);
-    let unhandled = info.map(|info| info.mailbox.len);
+    let server = node.process_info(pid).and_then(|info| info.server);
     report!(
-        warn, node, EventKind::ChildFailed, %pid, server?, unhandled?,
-        "child did not stop in time: killing it, and dropping its unhandled messages"
+        warn, node, EventKind::ChildFailed, %pid, server?,
+        "child did not stop in time: killing it"
     );
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::overdue::Overdue;
 use crate::exit::ExitReason;
 use crate::id::Pid;
+use crate::sorted::SortedSet;
 
 #[derive(Debug, Default)]
 pub(crate) struct ExitNotes {
@@ -20,6 +21,8 @@ pub(crate) struct ExitNotes {
     pub(crate) failed_init: Option<ExitReason>,
     /// Whether the process owns children, and has begun its `terminate`.
     pub(crate) is_terminating_owner: bool,
+    /// The children that it has restarted and logged while it was stopping.
+    pub(super) restarted: SortedSet<Pid>,
     pub(crate) overdue: Option<Overdue>,
 }
 

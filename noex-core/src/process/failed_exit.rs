@@ -230,6 +230,17 @@ pub fn note_logged_failure(reason: &ExitReason) {
     }
 }
 
+/// Records that the current server, which is stopping, has restarted `child` without reading its
+/// `Exit`.
+#[doc(hidden)]
+pub fn note_restarted_child(child: Pid) {
+    if let Some(process) = current_process() {
+        process.mailbox().change_exit_notes(|notes| {
+            notes.restarted.insert(child);
+        });
+    }
+}
+
 /// Returns the abnormal reason with which the current process is stopping, if that is known.
 #[doc(hidden)]
 #[must_use]
@@ -254,7 +265,9 @@ pub fn report_unread_exit(exit: &Exit) {
     };
     let is_reported = process.parent() == Some(exit.from)
         || matches!(exit.reason, ExitReason::NameConflict(_))
-        || process.mailbox().read_exit_notes(|notes| notes.is_silent);
+        || process
+            .mailbox()
+            .read_exit_notes(|notes| notes.is_silent || notes.restarted.contains(&exit.from));
     if exit.reason.is_orderly() || is_reported {
         return;
     }

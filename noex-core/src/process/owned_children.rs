@@ -169,12 +169,11 @@ impl OwnedChildren {
         }
 
         let server = child.origin().process_type().server_type();
-        let unhandled = child.mailbox().info().len;
         let limit = stop_timeout.unwrap_or(patience);
         report!(
-            warn, node, EventKind::ChildFailed, %pid, server?, unhandled, ?limit,
-            "owned child did not stop in time: killing it, and dropping its unhandled messages; \
-             raise its `stop_timeout` if it needs longer"
+            warn, node, EventKind::ChildFailed, %pid, server?, ?limit,
+            "owned child did not stop in time: killing it; raise its `stop_timeout` if it needs \
+             longer"
         );
         node.count_overdue_kill(pid);
         pass_limit(&child, StopLimit::Owner);

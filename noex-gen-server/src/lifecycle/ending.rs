@@ -236,8 +236,8 @@ impl<'a> Ending<'a> {
                 pid?,
                 server?,
                 dropped,
-                "server ended with casts in its mailbox: dropping them, because it has stopped with \
-                 its parent"
+                "server ended with casts in its mailbox: dropping them, because it was stopped \
+                 before it got to them"
             );
         }
     }

@@ -42,7 +42,7 @@ fn contract_c89_a_stop_that_kills_a_server_exits_with_1() {
         let mut process = start(plan(1_000, end, "300"), end);
         assert_eq!(process.wait_within(TIMEOUT).code(), Some(1), "{end}");
         let log = process.log().text();
-        assert!(log.contains("servers were killed"), "{end}");
+        assert!(log.contains("servers have lost work"), "{end}");
     }
 
     // This kill comes before the shutdown.

@@ -152,9 +152,8 @@ impl LocalNode {
             return;
         };
         let server = process.origin().process_type().server_type();
-        let unhandled = process.mailbox().info().len;
         report!(
-            warn, self, EventKind::UncleanStop, %pid, server?, unhandled,
+            warn, self, EventKind::UncleanStop, %pid, server?,
             "server did not stop in time after its parent: killing it"
         );
         self.count_overdue_kill(pid);

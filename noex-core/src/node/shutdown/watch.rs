@@ -466,8 +466,8 @@ impl StopWatch {
         }
         let server = process.origin().process_type().server_type();
         report!(
-            warn, self.node, EventKind::UncleanStop, pid = %self.pid, server?, unhandled,
-            "server did not stop in time: dropping its unhandled messages; NOEX_STOP_TIMEOUT gives \
+            warn, self.node, EventKind::UncleanStop, pid = %self.pid, server?,
+            "server did not stop in time: it skips its remaining messages; NOEX_STOP_TIMEOUT gives \
              it more time"
         );
         self.node.count_overdue_kills(1);

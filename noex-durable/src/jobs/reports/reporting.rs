@@ -181,12 +181,13 @@ fn report_change(node: &LocalNode, queue: &Key, change: &Change) {
             report!(
                 error, node, EventKind::BadMessage, kind, %job, %owner, reason,
                 trace_id, baggage,
-                "job can't be decoded: it waits, and continues after a roll-back or a fix"
+                "job does not fit this release: it waits, and continues after a roll-back or a fix"
             );
         }
         What::AwaitsRelease => report!(
             warn, node, EventKind::MessageWaits, kind, %job, %owner, reason, trace_id, baggage,
-            "job waits for a later release"
+            "job waits for a later release: deploy one with the parameter; with a leading `_`, it \
+             drops the value"
         ),
         What::GaveUp => report!(
             warn, node, EventKind::JobFailed, kind, %job, %owner, reason, trace_id,

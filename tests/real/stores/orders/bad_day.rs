@@ -67,7 +67,7 @@ async fn survive_a_bad_day(connections: Connections) {
     shops.variables.push(("TEST_BAD_RELEASE", "1".into()));
     deploy(&mut shops).await;
     provider.books().is_down = false;
-    let is_noticed = |shops: &Shops| shops.has_logged("job can't be decoded");
+    let is_noticed = |shops: &Shops| shops.has_logged("job does not fit this release");
     shops.until("the release fails", is_noticed).await;
     shops.variables.pop();
     deploy(&mut shops).await;
