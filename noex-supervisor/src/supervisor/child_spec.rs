@@ -146,9 +146,10 @@ impl ChildSpec {
     /// start. The closure is not async, because the supervisor itself awaits the returned `Start`.
     /// Do any async preparation in the worker's `init`.
     ///
-    /// By default, the worker is permanent, and has 5 s to shut down. If the worker is temporary,
-    /// the closure is dropped as soon as the worker has started. To give the worker a value that
-    /// can't be cloned, use [`temporary`](Self::temporary).
+    /// By default, the worker is permanent, and a stop [waits while it makes
+    /// progress](Shutdown::WhileProgressing). If the worker is temporary, the closure is dropped as
+    /// soon as the worker has started. To give the worker a value that can't be cloned, use
+    /// [`temporary`](Self::temporary).
     ///
     /// The supervisor waits until the worker's `init` has returned. If `init` can hang, set a
     /// [`Start::timeout`](noex_gen_server::Start::timeout).
@@ -228,8 +229,8 @@ impl ChildSpec {
     /// Describes a [task](Task). `make` is called for each start and restart, and returns the
     /// future that the task runs.
     ///
-    /// By default, the task is temporary, and has 5 s to shut down. The supervisor does not wait
-    /// for the task to finish. The future returns [`()` or a `Result`](TaskOutput). An error
+    /// By default, the task is temporary. A supervisor that stops cancels the task, and does
+    /// not wait for it to finish. The future returns [`()` or a `Result`](TaskOutput). An error
     /// becomes the task's exit reason, which the supervisor logs.
     ///
     /// # Examples

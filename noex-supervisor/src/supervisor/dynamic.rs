@@ -258,7 +258,8 @@ pub trait DynamicSupervisorClient: Dest<DynamicSupervisor> + Sync {
     ///
     /// The child first handles its queued messages. Until it has exited, it is listed as running,
     /// and counts towards `max_children`. The supervisor serves other requests meanwhile. A child
-    /// that terminates itself gets the reply at once.
+    /// that terminates itself gets the reply at once. A child that exceeds its
+    /// [`Shutdown`](crate::Shutdown) limit is killed, and the result is still `Ok`.
     ///
     /// # Errors
     /// Fails with a [`TerminateChildError`].
