@@ -455,3 +455,16 @@ fn a_nested_supervisor_keeps_its_name_and_its_calls() {
             .unwrap();
     });
 }
+
+#[test]
+fn a_restart_during_a_stop_is_not_logged_as_an_unhandled_exit() {
+    on_a_node(async |node: LocalNode| {
+        let stage = Stage::slow();
+        let supervisor = Supervisor::builder().child(stage.child("a"));
+        let supervisor = supervisor.start().await.unwrap();
+        send("a", &[0, 1, 0, 2]);
+        supervisor.stop().await.unwrap();
+        assert_eq!(stage.seen(), [1, 2]);
+        assert_eq!(node.event_count(EventKind::ExitUnhandled), 0);
+    });
+}
