@@ -23,5 +23,5 @@
 pub use noex_observe::{
     AddressError, Event, EventKind, NodeView, Observer, Page, ProcessDetail, ProcessRow, Session,
     SortBy, Token, TokenError, TraceContext, TraceParent, TraceParentError, TreeRow, parse_address,
-    set_trace_propagator, trace_request,
+    set_trace_propagator, trace_request, trace_trusted_request,
 };

@@ -136,8 +136,7 @@ kinds! {
     CastDropped = "cast_dropped",
     /// A durable message or a timer failed, and will be retried after a delay.
     MessageFailed = "message_failed",
-    /// A durable message or a timer failed too many times, and is parked until an operator
-    /// intervenes.
+    /// A durable message or a timer failed too many times, and is parked as a dead letter.
     MessageParked = "message_parked",
     /// A durable message or a timer has been due for a long time without being handled.
     MessageWaits = "message_waits",
@@ -145,7 +144,7 @@ kinds! {
     MessageBacklog = "message_backlog",
     /// A job attempt failed. The job is either retried or given up on.
     JobFailed = "job_failed",
-    /// A job is parked, and will not be retried until an operator intervenes.
+    /// A job is parked as a dead letter, and its owner has no result yet.
     JobParked = "job_parked",
     /// A job finished after its owner was deleted.
     JobResultDropped = "job_result_dropped",
@@ -261,6 +260,8 @@ kinds! {
     NewerPrimary = "newer_primary",
     /// A server exited abnormally, and no supervisor, host or `Exit` handler took the exit.
     ExitUnhandled = "exit_unhandled",
+    /// The baggage of an HTTP request was ignored, or a baggage entry could not be set.
+    BaggageDropped = "baggage_dropped",
 }
 
 /// An event that occurred on a node.

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::Router;
@@ -18,7 +19,7 @@ use hyper_util::service::TowerToHyperService;
 use noex_cluster::Status;
 use noex_core::setting::clean;
 use noex_core::trace::{Scope, within};
-use noex_core::{TraceContext, task};
+use noex_core::{TraceContext, report, task};
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
@@ -34,6 +35,8 @@ const CONNECTIONS_MAX: usize = 64;
 
 /// The timeout of an HTTP connection, which carries one request and its response.
 pub(crate) const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
+
+const BAGGAGE: &str = "baggage";
 
 /// The error that [`parse_address`] returns if the string is neither a port nor a socket address.
 ///
@@ -63,8 +66,8 @@ pub fn parse_address(text: &str) -> Result<SocketAddr, AddressError> {
 }
 
 /// An axum middleware that runs each request within the [`TraceContext`] given by the request's
-/// `traceparent`, `tracestate` and `baggage` headers. Without a valid `traceparent`, the request
-/// starts a new trace. Add the middleware with `.layer(middleware::from_fn(trace_request))`.
+/// `traceparent` and `tracestate` headers. Without a valid `traceparent`, the request starts a new
+/// trace. Add the middleware with `.layer(middleware::from_fn(trace_request))`.
 ///
 /// <span class="stab portability">Requires the `observe` feature</span>
 ///
@@ -72,13 +75,44 @@ pub fn parse_address(text: &str) -> Result<SocketAddr, AddressError> {
 /// `server`, and records the method, scheme, route and status. A status of 500 or above marks the
 /// span as an error. The URL path is not recorded, because it can contain personal data or a token.
 ///
-/// The client chooses the values of the trace headers. For clients that you don't trust, write a
-/// middleware that uses [`TraceContext::new`] instead.
-///
-/// Don't combine your own middleware with `trace_request`, because the span that `trace_request`
-/// creates would still carry the client's baggage.
+/// The `baggage` header is ignored, because any client could otherwise write to your log and your
+/// store, or claim to be another tenant. The first request with that header causes a warning. To
+/// accept the baggage from a gateway, use [`trace_trusted_request`].
 pub async fn trace_request(request: Request, next: Next) -> Response {
-    let trace = TraceContext::from_headers(request.headers()).below_current();
+    if request.headers().contains_key(BAGGAGE) {
+        report_ignored_baggage();
+    }
+    let headers = request.headers().iter();
+    let trace = TraceContext::from_headers(headers.filter(|(name, _)| *name != BAGGAGE));
+    run_traced(trace, request, next).await
+}
+
+/// Like [`trace_request`], but also accepts the request's `baggage` header.
+///
+/// <span class="stab portability">Requires the `observe` feature</span>
+///
+/// noex logs the baggage, and stores it with jobs and durable messages. Use this middleware if all
+/// requests come from your own services, or through a gateway that sets or removes the header.
+pub async fn trace_trusted_request(request: Request, next: Next) -> Response {
+    let trace = TraceContext::from_headers(request.headers());
+    run_traced(trace, request, next).await
+}
+
+/// Warns only once in each run of the program, so that clients can't fill the log.
+fn report_ignored_baggage() {
+    static IS_REPORTED: AtomicBool = AtomicBool::new(false);
+    if !IS_REPORTED.swap(true, Ordering::Relaxed) {
+        report!(
+            warn,
+            EventKind::BaggageDropped,
+            "ignoring the `baggage` header of HTTP requests: if a gateway that you trust sets it, \
+             use `trace_trusted_request` instead of `trace_request`"
+        );
+    }
+}
+
+async fn run_traced(trace: TraceContext, request: Request, next: Next) -> Response {
+    let trace = trace.below_current();
     let route = request.extensions().get().map(MatchedPath::as_str);
     let scope = Scope::http_request(trace, request.method().as_str(), route, is_https(&request));
     let response = within(Some(scope.clone()), next.run(request)).await;

@@ -36,7 +36,7 @@ mod http;
 mod dashboard;
 
 pub use dashboard::{Token, TokenError, name_program};
-pub use http::{AddressError, parse_address, trace_request};
+pub use http::{AddressError, parse_address, trace_request, trace_trusted_request};
 pub use noex_core::{
     Event, EventKind, TraceContext, TraceParent, TraceParentError, set_trace_propagator,
 };

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use super::lists::{join_baggage, join_state, trim, value_of, with_member};
+use super::lists::{join_baggage, join_state, starts_with_key, trim, value_of, with_member};
 use super::{BaggageCharge, Scope, Step, TraceParent, current, within};
+use crate::report;
 
 /// Baggage and `tracestate` of up to this many bytes count as a part of their message's overhead.
 const UNCOUNTED_SIZE_MAX: usize = 128;
@@ -78,6 +79,8 @@ impl TraceContext {
     /// Members of `baggage` are dropped if they are invalid, or exceed the limits of 64 members and
     /// 8,192 bytes. An invalid `tracestate` is dropped entirely. If `tracestate` is longer than 512
     /// bytes, some of its members are dropped.
+    ///
+    /// noex logs and stores baggage, so only pass the `baggage` header of a sender that you trust.
     #[must_use]
     pub fn from_headers(
         headers: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<[u8]>)>,
@@ -114,12 +117,13 @@ impl TraceContext {
     /// to code that runs in the new context's [`scope`](Self::scope). If the baggage is full, other
     /// entries are dropped.
     ///
-    /// `value` can be any string that fits into 8,192 bytes. `key` can contain ASCII letters,
-    /// digits and punctuation such as `.`, `_` and `-`. If `key` is not valid, the entry is not
-    /// set.
+    /// `key` can contain ASCII letters, digits and punctuation such as `.`, `_` and `-`. `value`
+    /// can be any string, but `key=value` must fit into 8,192 bytes after percent-encoding. A byte
+    /// takes three bytes there if it is not printable ASCII, or is a space or one of `"%,;\`. If
+    /// `key` is not valid or the entry is too large, the entry is not set, and noex logs a warning.
     #[must_use]
     pub fn with_baggage(self, key: &str, value: impl AsRef<str>) -> Self {
-        self.changed(|fields| fields.baggage = with_member(&fields.baggage, key, value.as_ref()))
+        self.with_entry(key, value.as_ref())
     }
 
     /// Runs `future` as part of this trace, in a `tracing` span named `request`.
@@ -301,6 +305,22 @@ impl TraceContext {
 
     pub(super) fn is_sampled(&self) -> bool {
         self.0.parent.is_some_and(TraceParent::is_sampled)
+    }
+
+    fn with_entry(self, key: &str, value: &str) -> Self {
+        let baggage = with_member(&self.0.baggage, key, value);
+        if !starts_with_key(&baggage, key) {
+            let size = value.len();
+            report!(
+                warn,
+                EventKind::BaggageDropped,
+                key,
+                size,
+                "baggage entry not set: its key is not valid, or it has more than 8,192 bytes \
+                 after percent-encoding"
+            );
+        }
+        self.changed(|fields| fields.baggage = baggage)
     }
 
     /// Adds the members that only `other` has.

@@ -91,6 +91,11 @@ pub(super) fn with_member(baggage: &str, key: &str, value: &str) -> Arc<str> {
     join_baggage([&*member].into_iter().chain(others))
 }
 
+/// Returns `true` if the first member of `baggage` has this key.
+pub(super) fn starts_with_key(baggage: &str, key: &str) -> bool {
+    !baggage.is_empty() && key_of(baggage) == key
+}
+
 /// Returns the decoded value of `key` in `baggage`, without its properties.
 pub(super) fn value_of(baggage: &str, key: &str) -> Option<String> {
     let member = baggage.split(',').find(|member| key_of(member) == key)?;

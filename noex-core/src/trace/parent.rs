@@ -12,6 +12,10 @@ use super::current::PARENT;
 use super::{Scope, TraceContext};
 use crate::id::Creation;
 
+/// The flags that W3C Trace Context Level 2 defines: `sampled` and `random-trace-id`. It demands
+/// that all others are cleared.
+const KNOWN_FLAGS: u8 = 0b11;
+
 /// The value of a [`traceparent`](https://www.w3.org/TR/trace-context/) header.
 ///
 /// <span class="stab portability">Requires the `observe` feature</span>
@@ -20,7 +24,8 @@ use crate::id::Creation;
 /// nodes. All of a request's log lines therefore have the same `trace_id`. To propagate baggage as
 /// well, use a [`TraceContext`].
 ///
-/// Without a [propagator](super::set_trace_propagator), noex passes the value on unchanged.
+/// Without a [propagator](super::set_trace_propagator), noex passes the IDs on unchanged. Of the
+/// flags, it keeps `sampled` and `random-trace-id`, and clears the others.
 ///
 /// # Examples
 /// ```
@@ -120,7 +125,7 @@ impl FromStr for TraceParent {
         Ok(Self {
             trace_id,
             parent_id,
-            flags,
+            flags: flags & KNOWN_FLAGS,
         })
     }
 }

@@ -60,7 +60,7 @@ fn contract_c75_a_request_over_three_nodes_is_exported_as_one_tree() {
     let baggage = "baggage: tenant=forged, user=7, not valid";
     assert_eq!(order(2, &[&header, baggage]).as_ref(), Some(&id));
     expect_tree(&collector, (&id, &parent), 2);
-    expect_log(&nodes, &id, "tenant=acme%20corp,user=7");
+    expect_log(&nodes, &id, "tenant=acme%20corp");
 
     let unsampled = "c3".repeat(16);
     let header = format!("traceparent: 00-{unsampled}-{parent}-00");
