@@ -295,6 +295,7 @@ fn the_other_tests_of_poolers_and_addresses_pass_with_prepared_statements() {
         "contract_c79_a_user_from_whom_rows_are_hidden_is_refused",
         "contract_c79_behind_a_pooler_a_lock_delays_only_the_keys_that_it_concerns",
         "contract_c95_no_statement_grows_behind_a_pooler",
+        "contract_c103_a_prefetch_reads_all_its_pages_ahead_also_behind_a_pooler",
         "a_failed_prefetch_fails_no_commit_and_closes_no_connection",
         "a_prefetch_behind_a_pooler_leaves_the_session_alone",
         "a_table_that_is_partitioned_while_nodes_run_loses_no_row",

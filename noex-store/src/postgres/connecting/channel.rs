@@ -18,9 +18,10 @@ use super::hosts;
 use super::lineage::Server;
 use super::lock_queues::LockQueues;
 use super::timeouts::{ATTEMPT_TIMEOUT, LOGIN_TIME_MAX};
+use crate::postgres::statements::prefetch_sql::Prefetch;
 use crate::postgres::statements::session::{Parameters, Session};
+use crate::postgres::statements::settings;
 use crate::postgres::statements::sql::{self, Statement};
-use crate::postgres::statements::{prefetch_sql, settings};
 
 /// The last prefetch during which the connection has failed.
 #[derive(Debug)]
@@ -152,10 +153,10 @@ impl Channel {
         &self,
         keys: &[&Key],
     ) -> Result<Result<(), BackendError>, BackendError> {
-        let script = prefetch_sql::script(&self.database.tables.namespace, keys);
+        let prefetch = Prefetch::new(&self.database.tables.namespace, keys);
         let (connection, permit) = self.take_turn().await?;
         let mut request = Request::new(self, &connection, permit.as_ref());
-        let send = || within(self.request_timeout, connection.try_script(&script));
+        let send = || within(self.request_timeout, connection.prefetch(&prefetch));
         let answer = self.on_primary(&connection, send).await;
         request.connection = if answer.is_err() {
             Some(&connection)

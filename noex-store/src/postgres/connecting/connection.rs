@@ -22,6 +22,7 @@ use super::timeouts::CONNECT_TIMEOUT;
 use crate::postgres::endpoint::address::Address;
 use crate::postgres::endpoint::login::{Cause, LoginError};
 use crate::postgres::statements::errors::{self, unavailable};
+use crate::postgres::statements::prefetch_sql::{Prefetch, SET_KEYS};
 use crate::postgres::statements::session::{Parameters, READER, WRITER};
 use crate::postgres::statements::sql::{self, Statement};
 use crate::postgres::statements::standby_wait::{MAY_EMIT, StandbyWait};
@@ -250,13 +251,33 @@ impl Connection {
         self.script(sql).await.map_err(|error| unavailable(&error))
     }
 
-    /// Like [`run_script`](Self::run_script), but an error of the script is the inner one, and the
-    /// connection is then ready for the next request.
-    pub(super) async fn try_script(
+    /// Runs a prefetch, in one round trip. An error that the server reports is the inner one, and
+    /// the connection is then ready for the next request.
+    pub(super) async fn prefetch(
         &self,
-        sql: &str,
+        prefetch: &Prefetch<'_>,
     ) -> Result<Result<(), BackendError>, BackendError> {
-        let Err(error) = self.script(sql).await else {
+        let parameters: [(&(dyn ToSql + Sync), Type); 2] = [
+            (&prefetch.keys, Type::BYTEA_ARRAY),
+            (&self.is_pooled, Type::BOOL),
+        ];
+        let requests = async {
+            let (set, scanned) = tokio::join!(
+                biased;
+                self.client.query_typed(SET_KEYS, &parameters),
+                self.script(&prefetch.script),
+            );
+            set.and(scanned)
+        };
+
+        // Behind a pooler, only a transaction keeps both requests in one session. A direct
+        // connection must not have one, because a concurrent commit could become a part of it.
+        let outcome = if self.is_pooled {
+            self.in_transaction(requests).await
+        } else {
+            requests.await
+        };
+        let Err(error) = outcome else {
             return Ok(Ok(()));
         };
         if error.as_db_error().is_none() {
