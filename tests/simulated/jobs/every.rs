@@ -66,6 +66,18 @@ fn an_expression_can_name_the_last_day_or_the_first_sunday_of_a_month() {
 }
 
 #[test]
+fn contract_c103_a_step_in_one_day_field_adds_days_to_the_other() {
+    let march_29 = SPRING - 60 * MINUTE;
+    let every = Every::cron("0 0 1-7 * */7", "UTC").unwrap();
+    let mut run = SPRING;
+    // These are 1 to 7 April, and the next Sunday.
+    for days in [3, 4, 5, 6, 7, 8, 9, 14] {
+        run = every.next_run(run, run).unwrap();
+        assert_eq!(run, march_29 + days * 24 * 60 * MINUTE);
+    }
+}
+
+#[test]
 fn a_clock_that_is_behind_does_not_repeat_a_run() {
     let every = Every::cron("@hourly", "UTC").unwrap();
     let next = Ok(SPRING + 60 * MINUTE);

@@ -23,6 +23,10 @@ impl Every {
     /// fields are restricted, a match in either field is enough. `@daily` and the like are accepted
     /// too.
     ///
+    /// A step such as `*/7` also restricts a day field, unlike in cronie and Vixie cron. So
+    /// `0 0 1-7 * */7` fires on days 1 to 7 and on every Sunday. For the first Sunday of a month,
+    /// write `0 0 * * SUN#1`.
+    ///
     /// Step values always count from the start of the field's range. In the minute field, for
     /// example, `*/45` fires at minutes 0 and 45, and `*/90` fires hourly. `repeat` logs a warning
     /// if a step is larger than its field's range.
