@@ -400,6 +400,16 @@ pub(super) fn store_error(path: &Path, error: Error) -> StoreError {
             ErrorKind::InvalidData | ErrorKind::UnexpectedEof => error.to_string(),
             _ => return StoreError::Unavailable(format!("{path}: {error}")),
         },
+        // redb returns these if it can't lock a range, which says nothing about the contents.
+        Error::DatabaseAlreadyOpen
+        | Error::LockProtocolMismatch
+        | Error::WouldBlock
+        | Error::Unsupported => {
+            return StoreError::Unavailable(format!(
+                "{path}: the file can't be locked ({error}); stop the process that has it open, \
+                 or keep the file on a local disk: on NFS, it can't be read while its node runs"
+            ));
+        }
         Error::Corrupted(reason) => reason,
         other => format!("not a store of this version of noex ({other})"),
     };
@@ -410,4 +420,50 @@ pub(super) fn store_error(path: &Path, error: Error) -> StoreError {
 
 fn has_cause<E: std::error::Error + 'static>(error: &io::Error) -> bool {
     matches!(error.get_ref(), Some(cause) if cause.is::<E>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn contract_c103_a_lock_error_is_never_damage() {
+        for error in [
+            Error::DatabaseAlreadyOpen,
+            Error::LockProtocolMismatch,
+            Error::WouldBlock,
+            Error::Unsupported,
+            Error::Io(ErrorKind::WouldBlock.into()),
+        ] {
+            let error = store_error(Path::new("shop.db"), error);
+            assert!(matches!(error, StoreError::Unavailable(_)), "{error}");
+        }
+    }
+
+    /// On NFS, the node's lock on the whole file is a lock on all of its ranges.
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn contract_c103_a_reader_on_nfs_does_not_call_a_locked_file_damaged() {
+        use std::ops::Bound::Unbounded;
+
+        use redb::StorageBackend;
+        use redb::backends::FileBackend;
+
+        use crate::file::snapshot::Snapshot;
+
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("shop.db");
+        drop(LockedFile::open(&path, None).unwrap());
+        let node = LockedFile::lock(File::options().read(true).write(true), &path).unwrap();
+        let ranges = FileBackend::new(node.file.try_clone().unwrap());
+        assert!(ranges.try_lock_range(Unbounded, Unbounded).unwrap());
+
+        let error = Snapshot::of_any(&path).err().unwrap();
+        assert!(matches!(error, StoreError::Unavailable(_)), "{error}");
+        assert!(error.to_string().contains("can't be locked"), "{error}");
+
+        ranges.unlock_range(Unbounded, Unbounded).unwrap();
+        drop(node);
+        assert!(Snapshot::of_any(&path).unwrap().is_some());
+    }
 }
