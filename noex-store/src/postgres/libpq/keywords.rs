@@ -5,7 +5,7 @@ use std::env::{self, VarError};
 use std::str::FromStr;
 
 use super::names::{VARIABLES, find};
-use super::{service_file, syntax};
+use super::{other_clients, service_file, syntax};
 
 /// Has no `Debug`, because it contains the password. Errors name keywords, but never quote values.
 #[derive(Clone, Default)]
@@ -25,6 +25,15 @@ impl Keywords {
                 other => other,
             };
             let Some(keyword) = find(name) else {
+                // A value with `@` may be the end of a password, followed by the real host.
+                if !value.contains('@') {
+                    if other_clients::is_harmless(name) {
+                        continue;
+                    }
+                    if let Some(remedy) = other_clients::remedy(name) {
+                        return Err(format!("{name} is an option of Prisma: {remedy}"));
+                    }
+                }
                 // The name may be a part of a password that is not quoted or escaped.
                 if follows_password || value.contains('@') {
                     return Err(format!("an option is not known; {}", syntax::ESCAPE));

@@ -2,6 +2,7 @@
 //! environment variables, and the files that complete it.
 
 mod names;
+mod other_clients;
 mod syntax;
 mod files;
 mod service_file;
