@@ -127,6 +127,8 @@ pub struct Claim {
     wanted: Option<Wanted>,
     /// See [`Until::Writing`].
     is_stored: bool,
+    /// See [`Claim::without_pause`].
+    pauses: bool,
 }
 
 impl Claim {
@@ -145,6 +147,7 @@ impl Claim {
                 item: None,
                 wanted: None,
                 is_stored: true,
+                pauses: true,
             }));
         }
 
@@ -185,6 +188,7 @@ impl Claim {
             item: Some(Arc::clone(item)),
             wanted: Some(wanted),
             is_stored,
+            pauses: true,
         }))
     }
 
@@ -198,6 +202,14 @@ impl Claim {
             }
             Some(())
         });
+    }
+
+    /// Lets the process that is [bound](Self::bind) to this claim run while the lease is overdue. It
+    /// still ends with the lease. A durable server has another claim, which does pause it.
+    #[must_use]
+    pub const fn without_pause(mut self) -> Self {
+        self.pauses = false;
+        self
     }
 
     /// Binds a process to this claim: the process may only run while the claim is valid, and the
@@ -239,7 +251,11 @@ impl Claim {
             if let Some(item) = &self.item {
                 state.fenced.insert((pid, Arc::clone(item)));
             }
-            node.fence(pid);
+            if self.pauses {
+                node.fence(pid);
+            } else {
+                state.unpaused.insert(pid);
+            }
         });
         if fenced.is_none() {
             node.end_process(pid, Eviction::LeaseLost.into());
@@ -327,6 +343,9 @@ impl Drop for Fenced {
         let Claim { lease, item, .. } = &self.claim;
         if let Some(item) = item.clone() {
             lease.with(|state| state.fenced.remove(&(self.pid, item)));
+        }
+        if !self.claim.pauses {
+            lease.with(|state| state.unpaused.remove(&self.pid));
         }
         lease.node.unfence(self.pid);
     }

@@ -247,7 +247,9 @@ impl Connection {
                 node,
                 EventKind::StoreUnavailable,
                 error,
-                "store unavailable: retrying; durable servers answer when it is back"
+                "store unavailable: retrying; durable servers answer when it is back; with \
+                 PostgreSQL, distributed children are paused by default until the lease is \
+                 renewed, even those that never use the store"
             );
         }
     }

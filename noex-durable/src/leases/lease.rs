@@ -128,6 +128,8 @@ pub(crate) struct State {
     pub(crate) released: SortedMap<Arc<str>, (Version, Instant)>,
     /// The processes that are bound to the claims of items.
     pub(crate) fenced: SortedSet<(Pid, Arc<str>)>,
+    /// The processes that [don't pause](super::Claim::without_pause), but end with the lease.
+    pub(super) unpaused: SortedSet<Pid>,
     locked: BTreeMap<Key, KeyUse>,
     /// See [`Lease::settle`].
     pub(crate) unsettled: SortedSet<Key>,
@@ -213,7 +215,16 @@ impl Lease {
 
     /// Ends the servers of this lease, and drops its queued requests.
     pub(crate) fn end(&self, reason: &ExitReason) {
-        let state = self.state.lock().take();
+        let state = {
+            let mut state = self.state.lock();
+            // Under the lock, so that a process that is just ending is unfenced afterwards.
+            if let Some(state) = &*state {
+                for pid in &state.unpaused {
+                    self.node.fence(*pid);
+                }
+            }
+            state.take()
+        };
         if let Some(state) = &state {
             self.report_lost_casts(state);
         }

@@ -56,6 +56,7 @@ use crate::plan::{MoveNotice, Settings};
 /// ```
 #[derive(Debug, Clone)]
 #[must_use = "nothing is started before `start`"]
+#[expect(clippy::struct_excessive_bools, reason = "the options are independent")]
 pub struct DistributedSupervisorBuilder {
     pub(super) name: Arc<str>,
     min_hosts: usize,
@@ -63,6 +64,7 @@ pub struct DistributedSupervisorBuilder {
     pub(super) move_after: Option<u32>,
     pub(super) detects_late_aborts: bool,
     pub(super) is_at_most_once: bool,
+    pub(super) runs_in_store_outages: bool,
     pub(crate) workers: Option<Workers>,
     pub(super) children: Vec<PlacedSpec>,
     pub(super) factory: Option<Factory>,
@@ -90,6 +92,7 @@ impl DistributedSupervisor {
             move_after: None,
             detects_late_aborts: false,
             is_at_most_once: false,
+            runs_in_store_outages: false,
             workers: None,
             children: Vec::new(),
             factory: None,
@@ -186,6 +189,25 @@ impl DistributedSupervisorBuilder {
     /// that node.
     pub const fn move_after(mut self, failures: u32) -> Self {
         self.move_after = Some(failures);
+        self
+    }
+
+    /// Keeps the children that are not durable running while their node can't reach PostgreSQL.
+    ///
+    /// By default, all children pause within 3 s of a database outage, even those that never use
+    /// the store. Their node can't tell the outage from a network partition, in which other nodes
+    /// take the children over. **With this option, a child can run twice** for as long as its node
+    /// is cut off from both the database and the other nodes. That old copy also keeps running
+    /// after `terminate_child` has returned.
+    ///
+    /// - Durable servers still pause, whether they are children or workers of a child.
+    /// - A child still needs the store to start, restart or move, and a dynamic supervisor still
+    ///   keeps its list there.
+    /// - A child still exits, and starts again, if its node finds that it has lost its lease.
+    ///
+    /// The option applies to the children on this node. It has no effect without PostgreSQL.
+    pub const fn keep_running_in_store_outages(mut self) -> Self {
+        self.runs_in_store_outages = true;
         self
     }
 

@@ -47,6 +47,8 @@ pub(super) struct Children {
     moves_all: bool,
     /// See [`DistributedSupervisorBuilder::move_after`].
     pub(super) move_after: Option<u32>,
+    /// See [`DistributedSupervisorBuilder::keep_running_in_store_outages`].
+    pub(super) runs_in_store_outages: bool,
     pub(super) workers: Option<Workers>,
     /// See [`DistributedSupervisorBuilder::list_name`].
     list_name: Option<Arc<str>>,
@@ -99,11 +101,7 @@ impl Children {
             }
         }
 
-        let is_durable = |child: &Child| {
-            let movable = child.spec.movable();
-            movable.is_some_and(|movable| movable.format.is_some())
-        };
-        let has_durable = children.values().any(is_durable);
+        let has_durable = children.values().any(|child| is_durable(&child.spec));
         let store = match Store::of(node) {
             Ok(store) if has_durable || store.backend().is_shared() => Some(store),
             Ok(store) if builder.list_name.is_some() => Some(store),
@@ -130,6 +128,7 @@ impl Children {
             supervisor: builder.name,
             move_after: builder.move_after,
             moves_all: builder.moves_all,
+            runs_in_store_outages: builder.runs_in_store_outages,
             workers: builder.workers,
             residences,
             children,
@@ -164,6 +163,11 @@ impl Children {
     fn state_of(&self, item: &str) -> Option<&State> {
         Some(self.children.get(item)?.machine.state())
     }
+}
+
+pub(super) fn is_durable(spec: &PlacedSpec) -> bool {
+    spec.movable()
+        .is_some_and(|movable| movable.format.is_some())
 }
 
 /// Passes the messages that the children have not handled to their next holders.

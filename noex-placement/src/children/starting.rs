@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::child::Event;
-use super::child_servers::Children;
+use super::child_servers::{Children, is_durable};
 use super::event::{Gate, Input, Outcome};
 use super::kept::fetch;
 use super::local_child::Arrival;
@@ -129,6 +129,7 @@ impl Children {
         child.seat_arrival(&self.node);
         let spec = child.spec.clone();
         let is_dynamic = child.listed.is_some();
+        let pauses = !self.runs_in_store_outages || is_durable(&spec);
         let local = child.local();
         let keeper = NameKeeper::new(&self.node, item);
         local.subtree.prepare_start(&keeper);
@@ -156,7 +157,10 @@ impl Children {
                 child.fetch().await;
             }
             let outcome = match claim.await {
-                Ok(Claims { in_store, name }) => {
+                Ok(Claims { mut in_store, name }) => {
+                    if !pauses {
+                        in_store = in_store.map(Claim::without_pause);
+                    }
                     let outcome = child.start(in_store, slow_inits).await;
                     drop(name);
                     outcome

@@ -21,6 +21,7 @@ mod full_mailbox;
 mod failing;
 mod failing_trees;
 mod singleton;
+mod store_outages;
 mod outdated_state;
 mod nested;
 mod moving_trees;

@@ -43,6 +43,7 @@ pub(super) enum Setting {
     MoveAfter,
     DetectLateAborts,
     AtMostOnce,
+    KeepRunning,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -83,6 +84,7 @@ impl Program {
                 Setting::RestartDelay,
                 Setting::Rebalance,
                 Setting::MoveAfter,
+                Setting::KeepRunning,
             ],
             Kind::Remote => vec![
                 Setting::RestartDelay,
@@ -96,6 +98,7 @@ impl Program {
                 Setting::MoveAfter,
                 Setting::DetectLateAborts,
                 Setting::AtMostOnce,
+                Setting::KeepRunning,
             ],
         };
         options.retain(|option| !self.has(*option));
@@ -240,6 +243,9 @@ impl Program {
         }
         if self.has(Setting::AtMostOnce) {
             builder = builder.at_most_once();
+        }
+        if self.has(Setting::KeepRunning) {
+            builder = builder.keep_running_in_store_outages();
         }
         builder
     }
