@@ -79,8 +79,8 @@ tests:
   - interval: 1m
     input_series:
       - { series: 'noex_job_failures_total{job="shop",instance="a",function="order.pay"}', values: 0+1x9 100+100x9 }
-      - { series: 'noex_jobs_failing{job="shop",instance="a",function="order.pay",step="charge",error="status 503"}', values: _x10 1x4 stale }
-      - { series: 'noex_jobs_failing{job="shop",instance="b",function="order.pay",step="charge",error="status 503"}', values: _x10 1x4 stale }
+      - { series: 'noex_jobs_failing{job="shop",instance="a",function="order.pay",error="the dashboard has the errors"}', values: _x10 1x4 stale }
+      - { series: 'noex_jobs_failing{job="shop",instance="b",function="order.pay",error="the dashboard has the errors"}', values: _x10 1x4 stale }
     promql_expr_test:
       - { eval_time: 9m, expr: 'count(ALERTS{alertname="NoexJobsFail"})', exp_samples: [] }
       - { eval_time: 10m, expr: 'count(ALERTS{alertname="NoexJobsFail",alertstate="firing"})', exp_samples: [{ value: 1 }] }
@@ -88,9 +88,9 @@ tests:
       - eval_time: 10m
         alertname: NoexJobsFail
         exp_alerts:
-          - exp_labels: { job: shop, function: order.pay, step: charge, error: status 503, severity: critical }
+          - exp_labels: { job: shop, function: order.pay, error: the dashboard has the errors, severity: critical }
             exp_annotations:
-              summary: 'Jobs of order.pay fail in the step charge: status 503'
+              summary: 'Jobs of order.pay fail: the dashboard has the errors'
               runbook: docs/guide/troubleshooting.md#a-job-fails
       - { eval_time: 16m, alertname: NoexJobsFail, exp_alerts: [] }
 
@@ -393,18 +393,27 @@ tests:
       - { eval_time: 15m, expr: 'count(noex:recent_events)', exp_samples: [{ value: 4 }] }
       - { eval_time: 15m, expr: ALERTS, exp_samples: [] }
 
+  # Children of one supervisor are down in turn, each for less than a minute.
+  - interval: 1m
+    input_series:
+      - { series: 'noex_child_down{job="shop",instance="a",child="feeds/#30",error="it fails to start; the dashboard has the error"}', values: _x2 1 stale }
+      - { series: 'noex_child_down{job="shop",instance="a",child="feeds/#31",error="it fails to start; the dashboard has the error"}', values: _x3 1 stale }
+    promql_expr_test:
+      - { eval_time: 3m, expr: 'count(noex_child_down)', exp_samples: [{ value: 1 }] }
+      - { eval_time: 3m, expr: 'count(ALERTS{alertname="NoexChildDown"})', exp_samples: [] }
+
   # A child is down for a moment in minute 2. From minute 6 to 8, it fails on one node after the other.
   - interval: 1m
     input_series:
-      - { series: 'noex_child_down{job="shop",instance="a",child="feeds/acme",error="it fails to start; the dashboard has the error"}', values: _x2 1 stale _x2 1 stale 1 stale }
-      - { series: 'noex_child_down{job="shop",instance="b",child="feeds/acme",error="it keeps crashing; the dashboard has the error"}', values: _x7 1 stale }
+      - { series: 'noex_child_down{job="shop",instance="a",child="feeds/#3a",error="it fails to start; the dashboard has the error"}', values: _x2 1 stale _x2 1 stale 1 stale }
+      - { series: 'noex_child_down{job="shop",instance="b",child="feeds/#3a",error="it keeps crashing; the dashboard has the error"}', values: _x7 1 stale }
     alert_rule_test:
       - eval_time: 7m
         alertname: NoexChildDown
         exp_alerts:
-          - exp_labels: { job: shop, child: feeds/acme, error: it keeps crashing; the dashboard has the error, severity: critical }
+          - exp_labels: { job: shop, child: 'feeds/#3a', error: it keeps crashing; the dashboard has the error, severity: critical }
             exp_annotations:
-              summary: 'feeds/acme is down: it keeps crashing; the dashboard has the error'
+              summary: 'The child feeds/#3a is down: it keeps crashing; the dashboard has the error'
               runbook: docs/guide/troubleshooting.md#a-child-is-down
     promql_expr_test:
       - { eval_time: 2m, expr: 'count(ALERTS{alertname="NoexChildDown"})', exp_samples: [] }

@@ -225,7 +225,7 @@ groups:
             and on (job, child) noex_child_down offset 1m
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.child }} is down: {{ $labels.error }}'
+          summary: 'The child {{ $labels.child }} is down: {{ $labels.error }}'
           runbook: docs/guide/troubleshooting.md#a-child-is-down
 
       - alert: NoexEntitiesFail
@@ -283,7 +283,7 @@ groups:
         expr: noex:recent_events{event="newer_primary"} > 0
         labels: { severity: critical }
         annotations:
-          summary: '{{ $labels.instance }} still writes to its database server, although another one was promoted'
+          summary: '{{ $labels.instance }} is on a database server although another one was promoted: its commits are held or at risk'
           runbook: docs/guide/troubleshooting.md#another-server-was-promoted
 
       # Each node reports the messages of the whole store, so these rules take the maximum, not the sum.
@@ -306,10 +306,10 @@ groups:
 
       # A node only has this metric while most jobs of a function have been failing for 15 s.
       - alert: NoexJobsFail
-        expr: max by (job, function, step, error) (noex_jobs_failing) > 0
+        expr: max by (job, function, error) (noex_jobs_failing) > 0
         labels: { severity: critical }
         annotations:
-          summary: 'Jobs of {{ $labels.function }} fail{{ with $labels.step }} in the step {{ . }}{{ end }}: {{ $labels.error }}'
+          summary: 'Jobs of {{ $labels.function }} fail: {{ $labels.error }}'
           runbook: docs/guide/troubleshooting.md#a-job-fails
 
       # It adds up the nodes, so it also fires if jobs are too rare for `NoexJobsFail`.

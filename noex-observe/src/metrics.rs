@@ -1,5 +1,8 @@
 //! The metrics of a node. No label contains a pid or the name of a process, so the number of time
 //! series does not grow with the load.
+//!
+//! Metrics need no token, so no label contains an error, a step's name or a child's ID either. A
+//! program can build each of these from personal data or a secret.
 
 use std::any::type_name;
 use std::cmp::Reverse;
@@ -292,16 +295,11 @@ fn job_activity(out: &mut Exposition, state: &State) {
     }
     out.metric(
         "noex_jobs_failing",
-        "1 while most jobs of the function fail on this node, with their most common error.",
+        "1 while most jobs of the function fail on this node.",
     );
     for (function, activity) in functions() {
-        if let Some(failing) = &activity.failing {
-            // Metrics need no token.
-            let (step, error) = match &failing.step {
-                _ if !failing.is_shared => ("", "the dashboard has the errors"),
-                step => (step.as_deref().unwrap_or_default(), &*failing.error),
-            };
-            out.sample(&[function, ("step", step), ("error", error)], 1);
+        if activity.failing.is_some() {
+            out.sample(&[function, ("error", "the dashboard has the errors")], 1);
         }
     }
 }
@@ -595,10 +593,11 @@ fn children_down(out: &mut Exposition, node: &LocalNode) {
         "noex_child_down",
         "1 while a child of a supervisor keeps failing on this node, with the kind of its failure.",
     );
-    // The children of two local supervisors can have the same labels.
+    // Two children can have the same labels.
     let mut series = BTreeSet::new();
     for child in down_in_turn(node).iter().take(LABELS_MAX) {
-        series.insert((child.name(), category(child)));
+        let label = child_label(child.supervisor_name.as_deref(), &child.id);
+        series.insert((label, category(child)));
     }
     for (child, error) in series {
         out.sample(&[("child", &child), ("error", error)], 1);
@@ -610,18 +609,34 @@ fn children_starting(out: &mut Exposition, node: &LocalNode) {
         "noex_child_starting_seconds",
         "How long a child of a supervisor on this node has been starting, from 5 s on.",
     );
-    // The children of two local supervisors can have the same name. The oldest start comes first.
+    // Two children can have the same label. The oldest start comes first.
     let mut series = BTreeMap::new();
     for start in slow_starts(node).iter().take(LABELS_MAX) {
-        series.entry(start.name()).or_insert(start.elapsed);
+        let label = child_label(start.supervisor_name.as_deref(), &start.id);
+        series.entry(label).or_insert(start.elapsed);
     }
     for (child, elapsed) in series {
         out.sample(&[("child", &child)], elapsed.as_secs());
     }
 }
 
-/// Returns a fixed text for the failure. Metrics need no token, and any word of an error can be
-/// personal data or a secret.
+/// Returns a label such as `feeds/#a7`, with a checksum instead of the child's ID.
+///
+/// An alert needs the checksum to tell one child that stays down from several that are down in
+/// turn, so all nodes and releases must compute the same one. It has only one byte, because an ID
+/// such as an email address could be found from a longer hash by guessing.
+fn child_label(supervisor: Option<&str>, id: &str) -> String {
+    let mut checksum = 0_u8;
+    for byte in id.bytes() {
+        checksum = checksum.wrapping_mul(31).wrapping_add(byte);
+    }
+    match supervisor {
+        Some(supervisor) => format!("{supervisor}/#{checksum:02x}"),
+        None => format!("#{checksum:02x}"),
+    }
+}
+
+/// Returns a fixed text for the failure.
 fn category(child: &DownChild) -> &'static str {
     match child.failure {
         Failure::Start if child.is_delayed => "its last node was lost shortly after starting it",

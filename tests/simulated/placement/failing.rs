@@ -117,6 +117,36 @@ async fn contract_c96_a_child_leaves_a_node_on_which_it_keeps_failing_and_keeps_
 }
 
 #[tokio::test(start_paused = true)]
+async fn contract_c103_the_metrics_of_children_have_no_id_and_no_error() {
+    let hangs = Health::Slow(secs(9_999));
+    for (health, metric) in [
+        (BROKEN, "noex_child_down"),
+        (hangs, "noex_child_starting_seconds"),
+    ] {
+        let net = cluster(1).await;
+        let observer = net.node("a").observer().await;
+        let ward = Arc::<Ward>::default();
+        let around = ward.shared();
+        let child = ChildSpec::new("ada@example.com", move || {
+            Fragile::start(Arc::clone(&around))
+        });
+        let supervisor = DistributedSupervisor::builder("all").child(child);
+        net.run_on("a", supervisor.start()).await.unwrap();
+        sleep(secs(1)).await;
+        ward.set(&["a"], health);
+        net.run_on("a", async { Global("all/ada@example.com").crash() })
+            .await
+            .unwrap();
+        sleep(secs(8)).await;
+
+        let metrics = observer.metrics().await;
+        let series = format!("{metric}{{child=\"all/#5b\"");
+        assert!(metrics.contains(&series), "{series}\n{metrics}");
+        assert!(!metrics.contains("example.com") && !metrics.contains(ERROR));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn contract_c96_children_find_the_only_node_that_works() {
     let net = cluster(5).await;
     let ward = Arc::<Ward>::default();
