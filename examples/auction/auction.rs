@@ -64,7 +64,7 @@ pub(crate) fn viewers(room: &Name) -> Group<String> {
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Bid {
-    bidder: Name,
+    pub(crate) bidder: Name,
     amount: u32,
 }
 
@@ -88,6 +88,12 @@ pub(crate) struct View {
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct Name(String);
+
+impl AsRef<str> for Name {
+    fn as_ref(&self) -> &str {
+        &self.0
+    }
+}
 
 impl TryFrom<String> for Name {
     type Error = &'static str;

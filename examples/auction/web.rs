@@ -20,7 +20,7 @@ use super::room::{Room, RoomClient};
 use crate::auction::{Bid, Name, Refusal, View, viewers};
 
 /// If a room publishes nothing for this long, its viewers ask it. So they notice a move or a crash,
-/// and the room is not idle.
+/// and the room is not idle. The page takes a longer silence as an outage.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 const VIEWERS_MAX: usize = 10_000;
@@ -58,6 +58,10 @@ async fn view(Path(name): Path<Name>) -> Result<Json<View>, Failure> {
 
 /// Places a bid. If the room is moving, the call waits until it runs on its next node.
 async fn bid(Path(name): Path<Name>, Json(bid): Json<Bid>) -> Result<(), Failure> {
+    // `Name` does not check this, because it must also decode the bids that are already stored.
+    if bid.bidder.as_ref().trim().is_empty() {
+        return Err((StatusCode::BAD_REQUEST, "Enter your name.".into()));
+    }
     let reply = Room::of(name).bid(bid).await;
     let refusal = match reply.map_err(failure)? {
         Ok(_view) => return Ok(()),
