@@ -49,7 +49,7 @@ pub(crate) enum Reply {
     Done,
 }
 
-#[noex::server(entity, durable, protocol = "session", log = Entry)]
+#[noex::server(entity, durable, protocol = "session", log = Entry, removed = ["attempt"])]
 impl Session {
     fn init(_id: u64, _model: Arc<dyn Model>) -> Self {
         Self {
