@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use crate::http::request;
 use crate::node::{NodeProcess, wait_until};
 
+/// The page opens the first room.
 pub(crate) const ROOMS: [&str; 12] = [
     "Blue vase",
     "Lamp",
@@ -31,6 +32,9 @@ const NAMES: [&str; 5] = ["Ada", "Boris", "Chiara", "Dev", "Emil"];
 /// The usual time between two bids in a room.
 pub(crate) const PAUSE: Duration = Duration::from_millis(200);
 
+/// How long the bid of a person stays the highest in the first room.
+const PERSON_LEAD: Duration = Duration::from_secs(3);
+
 /// The bidders stop when this is dropped.
 pub(crate) struct Bidders {
     board: Arc<Mutex<Board>>,
@@ -44,6 +48,7 @@ struct Board {
     ports: Vec<u16>,
     /// `None` stops the bidders.
     pause: Option<Duration>,
+    expects_person: bool,
     rooms: [KnownRoom; ROOMS.len()],
     tally: Tally,
 }
@@ -53,8 +58,10 @@ struct KnownRoom {
     node: String,
     /// The room must have at least this many bids.
     bid_count: u64,
-    /// How often the bidder has checked the room, and got an answer to its bid.
+    /// How often the bidder has checked the room, and got an answer to its bid, if it made one.
     rounds: u64,
+    /// When the bidder last found a bid that it had not placed.
+    outbid_at: Option<Instant>,
 }
 
 #[derive(Default)]
@@ -91,6 +98,12 @@ impl Bidders {
         lock(&self.board).pause = Some(pause);
     }
 
+    /// From now on, the bidder in the first room only answers the bids of a person. Otherwise the
+    /// price would rise faster than a person can type.
+    pub(crate) fn expect_person(&self) {
+        lock(&self.board).expects_person = true;
+    }
+
     /// Waits until each room has had a round that began after this call.
     pub(crate) fn wait_for_round(&self) -> Result<()> {
         let rounds = || lock(&self.board).rooms.each_ref().map(|room| room.rounds);
@@ -125,6 +138,14 @@ impl Drop for Bidders {
         for thread in self.threads.drain(..) {
             thread.join().expect("a bidder does not panic");
         }
+    }
+}
+
+impl Board {
+    fn waits_for_person(&self, room: usize) -> bool {
+        let outbid_at = self.rooms[room].outbid_at;
+        let is_answer_due = outbid_at.is_some_and(|time| time.elapsed() > PERSON_LEAD);
+        self.expects_person && room == 0 && !is_answer_due
     }
 }
 
@@ -167,8 +188,15 @@ fn outbid(board: &Mutex<Board>, port: u16, room: usize) -> Option<()> {
     {
         let Board { rooms, tally, .. } = &mut *lock(board);
         tally.lost += rooms[room].bid_count.saturating_sub(bid_count);
+        if bid_count > rooms[room].bid_count {
+            rooms[room].outbid_at = Some(Instant::now());
+        }
         rooms[room].bid_count = bid_count;
         rooms[room].node = view["node"].as_str()?.to_owned();
+    }
+
+    if lock(board).waits_for_person(room) {
+        return Some(());
     }
 
     let amount = view["bids"][0]["amount"].as_u64().unwrap_or(0) + 1;
@@ -178,6 +206,7 @@ fn outbid(board: &Mutex<Board>, port: u16, room: usize) -> Option<()> {
         (200, _) => {
             let mut board = lock(board);
             board.rooms[room].bid_count += 1;
+            board.rooms[room].outbid_at = None;
             board.tally.accepted += 1;
             Some(())
         }

@@ -4,12 +4,17 @@ use std::fs;
 
 use noex_testkit::PostgresServer;
 use tempfile::TempDir;
+use tokio::sync::Mutex;
 
 use crate::examples::support::command;
+
+/// Two runs of the example at once would choose the same ports.
+pub(crate) static PORTS: Mutex<()> = Mutex::const_new(());
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn the_first_command_uses_a_database_and_leaves_no_file() {
+    let _ports = PORTS.lock().await;
     let postgres = PostgresServer::new().await;
     let temporary = TempDir::new().unwrap();
     let mut demo = command("cluster");

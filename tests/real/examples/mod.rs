@@ -4,10 +4,11 @@ mod support;
 
 mod actix_web;
 mod agents;
+mod auction_page;
 mod bank;
 mod billing;
 mod chat;
-mod cluster;
+pub(crate) mod cluster;
 mod engine;
 mod game;
 mod import;
