@@ -15,6 +15,7 @@ port=${PORT:-9464}
 page=http://localhost:$port
 work=$(mktemp -d)
 token=$(od -An -N16 -tx1 /dev/urandom | tr -d ' ')
+signed=(--header "Noex-Token: $token")
 pids=()
 trap 'kill -9 "${pids[@]}" 2>/dev/null; rm -rf "$work"' EXIT
 
@@ -67,7 +68,7 @@ shoot() {
 
 screenshots() {
     local orders
-    orders=$(curl -sSf "$page/api/moment" | grep -oPm1 '"process":"<\K[^>]+')
+    orders=$(curl -sSf "${signed[@]}" "$page/api/moment" | grep -oPm1 '"process":"<\K[^>]+')
     shoot overview 1440,900 light overview
     shoot process 1440,900 dark "tree?pid=$orders"
     # Only now, so that the map of the overview shows the carts.
@@ -125,8 +126,8 @@ measure() {
     before=$(cpu_time)
     [[ -v 2 ]] || sleep "$1"
     while ((SECONDS < end)); do
-        curl -sSfN "$page/api/live?view=$2" | grep --line-buffered -o '^data' |
-            while read -r; do curl -sSf "$timeline" "$timeline" >/dev/null; done
+        curl -sSfN "${signed[@]}" "$page/api/live?view=$2" | grep --line-buffered -o '^data' |
+            while read -r; do curl -sSf "${signed[@]}" "$timeline" "$timeline" >/dev/null; done
     done
     echo "${2:-unwatched} $before $(cpu_time) $began $EPOCHREALTIME" | awk '{
         percent = ($7 - $6) * 1e7
@@ -138,7 +139,7 @@ measure() {
 case ${1:-} in
 demo)
     start 3
-    echo "Open $page. To act, sign in with $token. Ctrl-C ends the nodes."
+    echo "Open $page, and sign in with $token. Ctrl-C ends the nodes."
     sleep 60
     incident
     sleep infinity

@@ -16,7 +16,8 @@ const HELP: &str = "\
 Prints one line of JSON per child, starting with the children that are not running. `crashes` is
 the number of nodes that went down right after starting the child. A child whose `init` has taken
 5 s or more has the state `starting`, and `starting_seconds`.
---terminate requires NOEX_HTTP_TOKEN. It does not delete the stored state of a durable child.
+This command requires NOEX_HTTP_TOKEN.
+--terminate does not delete the stored state of a durable child.
 
 Exit status: 0 on success, 1 if no child has this ID, 2 if the request fails or is not confirmed.";
 

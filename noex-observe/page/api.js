@@ -10,6 +10,23 @@ const BASE = location.origin + location.pathname;
 // The token is kept until the tab is closed.
 export const setToken = (token) => sessionStorage.setItem('token', token);
 
+// Takes the token out of a link such as `#/?token=…`, so that the URL can be shared. Returns
+// whether the link had one.
+function takeToken() {
+  const [view, query] = location.hash.split('?');
+  const values = new URLSearchParams(query);
+  if (!values.has('token')) return false;
+  setToken(values.get('token'));
+  values.delete('token');
+  history.replaceState(null, '', `${view}${values.size > 0 ? '?' : ''}${values}`);
+  return true;
+}
+
+// This runs before `route.js` reads the URL. A link that is pasted into an open page, as after a
+// restart of the node, does not load the page again by itself.
+takeToken();
+addEventListener('hashchange', () => takeToken() && location.reload());
+
 async function request(route, parameters, options) {
   const query = new URLSearchParams(Object.entries(parameters).filter(([, value]) => value));
   // The header `Authorization` is left to the browser, for the password of a proxy.

@@ -1,6 +1,6 @@
 // The frame around the views: header, panel and time bar.
 
-import { Page, useLive, useQuery } from './data.js';
+import { Page, nodeName, useLive, usePage, useQuery, useRefreshed } from './data.js';
 import { capital, time } from './format.js';
 import { html } from './html.js';
 import { handleKey } from './keyboard.js';
@@ -34,6 +34,8 @@ const VIEWS = [
   { id: 'jobs', title: 'Jobs', View: Jobs },
   { id: 'entity', title: 'Entity', View: Entity, hasTab: false },
 ];
+
+const STORE_VIEWS = ['store', 'jobs', 'entity'];
 
 function App() {
   const route = useRoute();
@@ -71,6 +73,7 @@ function Frame({ route, access, signIn, recheck }) {
     <${Page.Provider} value=${{ route, moment, now, isLost, access, signIn, recheck }}>
       <${Header} views=${VIEWS.filter(({ hasTab = true }) => hasTab)} current=${id} />
       ${isLost && html`<${Lost} error=${live.error} now=${now} />`}
+      ${!isLost && moment && STORE_VIEWS.includes(id) && html`<${OtherStore} />`}
       <main key=${id} aria-busy=${!isLoaded}>
         <h1 class="hidden">${title}</h1>
         ${isLoaded && html`<${moment ? View : NoHistory} />`}
@@ -86,6 +89,16 @@ const Lost = ({ error, now }) => html`
     ${error.cause < 500 ? capital(error.message) : 'The node of this page does not answer'}
     ${now && `. The data is from ${time(now)}`}. Trying again.
   </p>`;
+
+// A node without a store shows that of another node.
+function OtherStore() {
+  const { moment } = usePage();
+  const node = useRefreshed('store-node', {});
+  if (!node) return null;
+  const name = nodeName(moment, node);
+  return html`
+    <p class="banner">This node has no store. You are reading the store of ${name}.</p>`;
+}
 
 const NoHistory = () => html`
   <${Empty} title="Nothing was recorded at this time">

@@ -75,8 +75,9 @@ impl Observer {
             OwnServer::<Witness>::start(node, Witness::protocol(), Arc::clone(&state)).await?;
         let recording = Arc::new(Recording::new(Arc::clone(&state)));
         let name = DashboardServer::protocol();
-        let dashboard =
-            OwnServer::<DashboardServer>::start(node, name, Arc::clone(&recording)).await?;
+        let store_routes = dashboard::store_router(Arc::clone(&recording));
+        let args = (Arc::clone(&recording), store_routes);
+        let dashboard = OwnServer::<DashboardServer>::start(node, name, args).await?;
 
         let runtime = Builder::new_current_thread().enable_all().build();
         let runtime = runtime.expect("the operating system can create a runtime");
@@ -161,8 +162,10 @@ impl Observer {
     /// Serves the [health check and metrics routes](Self::router) and the dashboard on a separate
     /// port, for as long as the observer runs. Returns the address that was bound.
     ///
-    /// Because this method does not set an [access token](Self::listen_with_token), the dashboard
-    /// is read-only, and it shows data only if `address` is a loopback address.
+    /// The dashboard only shows data to a client with a token. If `address` is a loopback address
+    /// and standard error is a terminal, this method generates a [read-only](Token::read_only)
+    /// token, and prints a link with it. Otherwise, use
+    /// [`listen_with_token`](Self::listen_with_token).
     ///
     /// # Errors
     /// Returns an error if the address can't be bound.
@@ -170,9 +173,10 @@ impl Observer {
         self.serve(address, None)
     }
 
-    /// Like [`listen`](Self::listen), but with an access token. A dashboard client that presents
-    /// `token` can read data even if `address` is not a loopback address. The client can also stop,
-    /// restart, suspend and trace processes on any node.
+    /// Like [`listen`](Self::listen), but with your own access token, which is never printed. A
+    /// dashboard client that presents `token` can read all data. Unless the token is
+    /// [read-only](Token::read_only), the client can also stop, restart, suspend and trace
+    /// processes on any node.
     ///
     /// # Errors
     /// Returns an error if the address can't be bound.
@@ -186,6 +190,7 @@ impl Observer {
         let address = listener.local_addr()?;
         noex_core::info!(%address, "serving the dashboard, /livez, /readyz and /metrics");
         let _inside = self.runtime.enter();
+        let token = token.or_else(|| dashboard::print_link(address));
         let access = Access::new(address.ip(), token);
         let dashboard = dashboard::router(Arc::clone(&self.recording), access);
         let router = http::router(Arc::clone(&self.state)).merge(dashboard);

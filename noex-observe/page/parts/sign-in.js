@@ -26,11 +26,7 @@ export function SignIn({ access, onSuccess, onClose }) {
   return html`
     <dialog ref=${dialog} class="card" aria-label="Sign in" onClose=${isRequired ? show : onClose}>
       <h2>Sign in to ${isRequired ? 'see this cluster' : 'act on processes'}</h2>
-      ${
-        !access.has_token &&
-        html`
-        <p>This node has no token. Start it with <code>NOEX_HTTP_TOKEN</code> to sign in.</p>`
-      }
+      ${!access.has_token && html`<${NoToken} ...${access} />`}
       ${
         access.has_token &&
         html`
@@ -47,4 +43,12 @@ export function SignIn({ access, onSuccess, onClose }) {
         <button class="button" onClick=${() => dialog.current.close()}>Cancel</button>`
       }
     </dialog>`;
+}
+
+function NoToken({ right, has_read_token }) {
+  const start = html`start the program with <code>NOEX_HTTP_TOKEN</code>`;
+  if (right === 'read') return html`<p>Your link only lets you read. To act, ${start}.</p>`;
+  if (!has_read_token) return html`<p>This node has no token. To sign in, ${start}.</p>`;
+  return html`
+    <p>Open the link that the program has printed in its terminal. Each run prints a new one.</p>`;
 }

@@ -17,6 +17,7 @@
 //!    list in `recorder.rs`, and combine those of several nodes in `api/moment.rs`. The view reads
 //!    `usePage().moment`.
 //! 3. Otherwise add a route to `api/routes.rs`, before the layer `authorize`, and call `useQuery`.
+//!    If it reads the store, it belongs in `store_routes`.
 //!    To reach other nodes, add a variant to `Request` in `server.rs`, and a function to
 //!    `api/gather.rs`.
 
@@ -32,7 +33,7 @@ mod api;
 pub use api::{Token, TokenError};
 pub use report::versions::name_program;
 
-pub(crate) use api::{Access, router};
+pub(crate) use api::{Access, print_link, router, store_router};
 pub(crate) use recorder::record;
 pub(crate) use recording::Recording;
 pub(crate) use report::census::Census;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use axum::Router;
 use noex_core::id::EncodedKey;
 use noex_core::{ExitReason, LocalNode, NodeId, Pid, ReplyTo, Share, Wire, task};
 use noex_durable::Store;
@@ -15,12 +16,14 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use crate::dashboard::recording::Recording;
+use crate::dashboard::recording::copies::Packed;
 use crate::dashboard::report::briefs::{self, Briefs};
 use crate::dashboard::report::time::Millis;
 use crate::dashboard::report::{Report, View};
 use crate::dashboard::requests::action::{self, Action, ActionError};
 use crate::dashboard::requests::inspection::{self, Inspection, Matches};
 use crate::dashboard::requests::share_state::{self, ShareState};
+use crate::dashboard::requests::store_read::{self, StoreRead};
 
 const NAME: &str = "noex.dashboard";
 
@@ -51,6 +54,15 @@ pub(crate) enum Request {
     },
     /// Sets the share, or only reads it.
     Share(Option<Share>, ReplyTo<ShareState>),
+    /// Requests the URI of a route that reads the store. It is only sent to a node whose brief has
+    /// `has_store`, because others may be unable to decode it.
+    ReadStore(String, ReplyTo<Option<StoreRead>>),
+    /// Requests the report of `node` from `age` ago, out of the last ones that are kept of it.
+    Copy {
+        node: NodeId,
+        age: Millis,
+        reply: ReplyTo<Option<Packed>>,
+    },
 }
 
 /// Calls the `DashboardServer` of `peer`. Returns `None` if the peer has no such server, or does
@@ -76,6 +88,7 @@ pub(super) fn count_clients(node: &LocalNode, key: &Key) -> Option<usize> {
 
 pub(crate) struct DashboardServer {
     recording: Arc<Recording>,
+    store_routes: Router,
     tasks: Arc<Semaphore>,
 }
 
@@ -99,13 +112,18 @@ impl DashboardServer {
 }
 
 impl GenServer for DashboardServer {
-    type Args = Arc<Recording>;
+    type Args = (Arc<Recording>, Router);
     type Call = Request;
     type Cast = ();
 
-    async fn init(recording: Arc<Recording>, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+    async fn init(args: Self::Args, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+        let (recording, store_routes) = args;
         let tasks = Arc::new(Semaphore::new(TASKS_MAX));
-        Ok(Self { recording, tasks })
+        Ok(Self {
+            recording,
+            store_routes,
+            tasks,
+        })
     }
 
     async fn handle_call(&mut self, request: Request, cx: &mut Context<Self>) -> Flow {
@@ -128,6 +146,10 @@ impl GenServer for DashboardServer {
                         .map(|report| report.select(view, &troubled)),
                 );
             }
+            Request::Copy { node, age, reply } => {
+                let packed = recording.copies.lock().find(&node, age, recording.now());
+                reply.send(packed);
+            }
             Request::Inspect(pid, reply) => {
                 self.reply_later(
                     reply,
@@ -146,6 +168,9 @@ impl GenServer for DashboardServer {
             Request::Share(share, reply) => {
                 recording.has_set_share.fetch_or(share.is_some(), Relaxed);
                 self.reply_later(reply, share_state::apply(recording, share));
+            }
+            Request::ReadStore(uri, reply) => {
+                self.reply_later(reply, store_read::read(self.store_routes.clone(), uri));
             }
             Request::Clients { kind, key, reply } => {
                 let key = Key::new(kind, EncodedKey(key.into()));

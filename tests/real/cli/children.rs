@@ -14,6 +14,7 @@ use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
 use crate::nodes::plan::{NodeProcess, Plan, config};
+use crate::observe::dashboard::sign_in;
 
 /// No node may be considered down in these tests because the machine is busy.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -122,12 +123,12 @@ async fn contract_c97_many_failing_children_are_one_problem_and_hide_no_other() 
 
     let metrics = a.request("GET /metrics");
     assert_eq!(metrics.matches("noex_child_down{").count(), 64);
-    assert!(metrics.contains(r#"noex_child_down{child="mirrors/acme""#));
+    assert!(metrics.contains(r#"noex_child_down{child="mirrors/#3a""#));
     eventually_within(
         PATIENCE,
         "the tree has 20 feeds and the mirror",
         async || {
-            let tree = a.request("GET /api/moment?view=tree");
+            let tree = a.tree();
             tree.matches(r#""down":{"#).count() == 21
         },
     )
@@ -164,9 +165,9 @@ async fn contract_c96_children_that_hang_in_a_restart_are_shown_as_starting() {
     assert_eq!(children[4]["state"], "running");
 
     let metrics = a.request("GET /metrics");
-    assert!(metrics.contains(r#"noex_child_starting_seconds{child="feeds/w"}"#));
+    assert!(metrics.contains(r#"noex_child_starting_seconds{child="feeds/#77"}"#));
     eventually_within(PATIENCE, "the tree has each child once", async || {
-        let tree = a.request("GET /api/moment?view=tree");
+        let tree = a.tree();
         tree.matches(r#""starting":{"#).count() == 5
     })
     .await;
@@ -184,12 +185,8 @@ async fn the_problem_of_a_dynamic_child_leads_to_the_button_that_terminates_it()
     a.status_with("is down").await;
 
     browser.open(&format!("http://127.0.0.1:{}/", a.port));
+    sign_in(&browser, TOKEN);
     browser.click("main a.problem", "is down");
-    browser.click(".tree tr.failure button", "Terminate");
-    browser.sees("dialog[open]", "Sign in");
-    browser.write(TOKEN);
-    browser.press("Enter");
-    browser.sees(".top", "Sign out");
     browser.click(".tree tr.failure button", "Terminate");
     browser.sees("dialog[open] h2", "<img src=x>");
     browser.click("dialog[open] button", "Yes, terminate");
@@ -319,11 +316,19 @@ impl Program {
         (output.status.code().unwrap(), text)
     }
 
+    fn tree(&self) -> String {
+        self.request_with("GET /api/moment?view=tree", TOKEN)
+    }
+
     /// Sends a request without the token.
     fn request(&self, line: &str) -> String {
+        self.request_with(line, "")
+    }
+
+    fn request_with(&self, line: &str, token: &str) -> String {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
-        let request = format!("{line} HTTP/1.0\r\nHost: localhost\r\n\r\n");
+        let request = format!("{line} HTTP/1.0\r\nHost: localhost\r\nNoex-Token: {token}\r\n\r\n");
         stream.write_all(request.as_bytes()).unwrap();
         read_to_string(stream).unwrap()
     }

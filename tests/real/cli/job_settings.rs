@@ -15,6 +15,7 @@ use test_stores::wait::eventually;
 use crate::cli::listing::store;
 use crate::cli::parked_tools::{TOKEN, send};
 use crate::cli::program::{assert_fails, copy, file_url, noex};
+use crate::observe::dashboard::sign_in;
 
 const KIND: &str = "noex.job:studio.render";
 const MARKUP: &str = "<img src=x>";
@@ -145,10 +146,7 @@ async fn contract_c83_the_dashboard_pauses_a_function_and_changes_the_limit_of_a
         "http://localhost:{}/#/jobs?kind={KIND}",
         address.port()
     ));
-    browser.click(".stored button", "Sign in");
-    browser.sees("dialog[open]", "Sign in");
-    browser.write(TOKEN);
-    browser.press("Enter");
+    sign_in(&browser, TOKEN);
 
     let fill = |field: &str, text: &str| {
         let field = format!("document.querySelector(\"[aria-label='Another key'] {field}\")");

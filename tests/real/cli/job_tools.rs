@@ -20,6 +20,7 @@ use test_stores::wait::eventually;
 use crate::cli::listing::store;
 use crate::cli::parked_tools::{TOKEN, send};
 use crate::cli::program::{assert_fails, file_url, noex};
+use crate::observe::dashboard::sign_in;
 use crate::stores::checking::{assert_exits, check_store};
 use crate::stores::stored_wallets::state;
 use crate::stores::waiting::{SINCE, commit};
@@ -118,11 +119,8 @@ async fn contract_c77_the_dashboard_shows_jobs_and_their_steps_as_text_and_chang
     let depot = Depot::start(&file_url(&folder, "data")).await;
     let browser = Browser::start();
     browser.open(&format!("http://localhost:{}/#/jobs", depot.address.port()));
+    sign_in(&browser, TOKEN);
     browser.until("/courier.ship\\s*2\\s*1\\s*1\\s*0/.test(pick('.jobs', '')?.innerText)");
-    browser.click(".stored button", "Sign in");
-    browser.sees("dialog[open]", "Sign in");
-    browser.write(TOKEN);
-    browser.press("Enter");
     browser.click(".jobs a", "courier.ship");
     browser.sees(".message", "running");
     browser.click(".choice button", "Retried");
@@ -141,6 +139,7 @@ async fn contract_c77_the_dashboard_shows_jobs_and_their_steps_as_text_and_chang
     browser.click(".choice button", "Running");
     browser.sees(".message", "Oslo");
     browser.click(".message button", "Discard");
+    browser.sees(".message", "1 owner will be told");
     browser.click(".message button", "Yes, discard");
     browser.sees(".bulk", "job discarded");
     browser.press("3");
@@ -213,4 +212,26 @@ async fn the_program_asks_before_it_retries_a_job_whose_ids_may_have_expired() {
     assert_fails(refused, "can repeat the effect");
     let retried = noex(&["store", "retry", &url, KIND, "--all", "--yes"]).await;
     assert!(retried.unwrap().ends_with("1 job will be tried again\n"));
+}
+
+#[tokio::test]
+async fn contract_c103_the_program_says_how_many_owners_it_tells_and_can_tell_none() {
+    let folder = TempDir::new().unwrap();
+    // A job whose owner is told stays until its queue has done that.
+    for (name, flags, line, left) in [
+        ("told", &["--yes"][..], "1 owner will be told", 1),
+        ("silent", &["--yes", "--silently"], "no owner will be", 0),
+    ] {
+        let url = file_url(&folder, name);
+        write_parked(&url, KIND, json!({ "Ship": { "address": "Oslo" } })).await;
+        let discard = ["store", "discard", &url, KIND, "--all"];
+        assert_fails(noex(&discard).await, "add `--yes`");
+        let output = noex(&[&discard[..], flags].concat()).await.unwrap();
+        assert!(output.contains(line), "{output}");
+        assert!(output.ends_with("1 job discarded\n"), "{output}");
+
+        let rows = noex_store::open_to_read(&url).await.unwrap();
+        let backlog = rows.auxiliary().backlog(StoredTime::from_millis(SINCE));
+        assert_eq!(backlog.await.unwrap().len(), left);
+    }
 }

@@ -257,7 +257,7 @@ async fn contract_c68_a_node_reports_parked_messages_and_changes_them_only_with_
     let address = observer.listen_with_token(([127, 0, 0, 1], 0).into(), TOKEN.parse().unwrap());
     let address = address.unwrap();
     let reports = async |route: &str, text: &str| {
-        let has_text = async || send(address, route, "", "").await.1.contains(text);
+        let has_text = async || send(address, route, TOKEN, "").await.1.contains(text);
         eventually(text, has_text).await;
     };
     reports(

@@ -71,6 +71,7 @@ async fn start() -> (Node, ServerRef<Till>, String) {
 fn noex(arguments: &[&str]) -> Command {
     let mut command = cli();
     command.args(arguments).env_clear();
+    command.env("NOEX_HTTP_TOKEN", TOKEN);
     command
 }
 
@@ -154,6 +155,10 @@ impl Terminal {
         });
     }
 
+    pub(crate) fn contents(&self) -> String {
+        self.display.0.lock().unwrap().screen().contents()
+    }
+
     fn wait(&self, condition: impl Fn(&vt100::Screen) -> bool) {
         let (parser, changed) = &*self.display;
         let (parser, wait) = changed
@@ -224,13 +229,16 @@ async fn contract_c72_status_tells_a_script_what_has_failed() {
             .contains(&format!("■ {SAFE_NAME} has"))
     );
 
+    let counts = noex(&["status", &port]).env_clear().output();
+    assert_eq!(counts.unwrap().status.code(), Some(1));
+
     // On all addresses, a port requires the token from local clients too.
     let observer = node.observer().await;
     let open = observer.listen_with_token(([0, 0, 0, 0], 0).into(), TOKEN.parse().unwrap());
     let open = format!("127.0.0.1:{}", open.unwrap().port());
     let foreign = ["status", &open];
-    assert!(exits_with(2, &foreign).await.contains("NOEX_HTTP_TOKEN"));
-    let with_token = noex(&foreign).env("NOEX_HTTP_TOKEN", TOKEN).output();
+    assert!(error_of(noex(&foreign).env_clear()).contains("NOEX_HTTP_TOKEN"));
+    let with_token = noex(&foreign).output();
     assert_eq!(with_token.unwrap().status.code(), Some(1));
     let from_env_file = noex(&["status"])
         .env("NOEX_HTTP", format!("\"{open}\"\r"))

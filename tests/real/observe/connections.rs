@@ -9,6 +9,7 @@ use noex_testkit::{Browser, eventually};
 use serde_json::Value;
 
 use crate::cli::parked_tools::{TOKEN, send};
+use crate::observe::dashboard::sign_in;
 
 #[derive(Serialize, Deserialize)]
 struct Board {
@@ -145,12 +146,9 @@ async fn the_page_of_an_entity_and_the_panel_of_its_process_show_its_connections
     browser.open(&format!(
         "http://localhost:{port}/#/entity?kind=board&id=7&pid={pid}"
     ));
+    sign_in(&browser, TOKEN);
     browser.sees(".facts", "Connections2");
 
-    browser.click(".stored button", "Sign in");
-    browser.sees("dialog[open]", "Sign in");
-    browser.write(TOKEN);
-    browser.press("Enter");
     browser.sees(".title", "2\u{a0}connections");
     drop(connections.remove(0));
     browser.sees(".title", "1\u{a0}connection");

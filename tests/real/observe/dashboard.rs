@@ -25,8 +25,7 @@ pub(crate) fn shop(name: &str, hosts: usize, seed: Option<&Observed>) -> Observe
     });
     Observed::start(
         plan.variable("TEST_CUSTOMERS", "100")
-            .variable("TEST_HOSTS", &hosts)
-            .variable("NOEX_HTTP_TOKEN", TOKEN),
+            .variable("TEST_HOSTS", &hosts),
     )
 }
 
@@ -46,8 +45,21 @@ fn send(node: &Observed, request: &str, headers: &str, body: &str) -> (u16, BufR
     (line[9..12].parse().unwrap(), response)
 }
 
+fn signed() -> String {
+    format!("{LOCAL}\r\nNoex-Token: {TOKEN}")
+}
+
+/// Types the token into the dialog with which a page begins.
+pub(crate) fn sign_in(browser: &Browser, token: &str) {
+    browser.sees("dialog[open]", "Sign in to see this cluster");
+    browser.write(token);
+    browser.press("Enter");
+    browser.sees(".top", "Sign out");
+}
+
 pub(crate) fn get(node: &Observed, route: &str) -> Value {
-    let response = read_to_string(send(node, &format!("GET /api/{route}"), LOCAL, "").1).unwrap();
+    let (_, response) = send(node, &format!("GET /api/{route}"), &signed(), "");
+    let response = read_to_string(response).unwrap();
     serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap()
 }
 
@@ -60,10 +72,12 @@ fn pid_of(node: &Observed, text: &str) -> String {
         .replace(['<', '>'], "")
 }
 
-/// Runs `noex status` with only these variables. Returns its exit code and all that it has printed.
+/// Runs `noex status` with only [`TOKEN`] and these variables. Returns its exit code and all that it
+/// has printed.
 pub(crate) fn status(arguments: &[&str], variables: &[(&str, &str)]) -> (i32, String) {
     let mut command = cli();
     command.arg("status").args(arguments).env_clear();
+    command.env("NOEX_HTTP_TOKEN", TOKEN);
     let output = command.envs(variables.iter().copied()).output();
     let output = output.unwrap();
     let text = String::from_utf8([output.stdout, output.stderr].concat());
@@ -92,7 +106,7 @@ fn slide_to(browser: &Browser, time: u64) {
     browser.press("l");
     browser.sees(".clock", "Live");
     browser.run(&format!(
-        "fetch('api/timeline?from=0&to=1').then((it) => it.json()).then(async ({{ first }}) => {{
+        "import('./api.js').then((it) => it.get('timeline', {{ from: 1, to: 2 }})).then(async ({{ first }}) => {{
             const slider = pick('[type=range]', '');
             await until(() => slider.max > {time} - first);
             slider.value = {time} - first;
@@ -110,6 +124,7 @@ fn contract_c72_a_killed_and_a_frozen_node_are_on_the_page_and_in_its_history() 
     let mut b = shop("b", 3, Some(&a));
     let c = shop("c", 3, Some(&a));
     browser.open(&format!("http://localhost:{}", a.port));
+    sign_in(&browser, TOKEN);
     browser.sees(".verdict", "3 of 3");
     browser.until("document.querySelectorAll('.node .squares').length == 3");
     // Nodes exchange their figures every 5 s at most.
@@ -118,8 +133,9 @@ fn contract_c72_a_killed_and_a_frozen_node_are_on_the_page_and_in_its_history() 
     browser.sees(".calls tr", "Cart::add");
     browser.until("/\\d.ms.*\\d.m?s/.test(pick('.calls tr', 'Payments::charge')?.textContent)");
     browser.press("1");
-    let recorded =
-        format!("(await (await fetch(`api/moment?at=${{Date.now()}}`)).json()).time > {settled}");
+    let recorded = format!(
+        "(await (await import('./api.js')).get('moment', {{ at: Date.now() }})).time > {settled}"
+    );
     browser.until(&recorded);
     let running = now(&browser);
 
@@ -199,6 +215,7 @@ async fn contract_c72_an_operator_inspects_and_acts_on_a_process_of_another_node
         "http://127.0.0.1:{}/#/tree?only={}",
         a.port, b.node.id
     ));
+    sign_in(&browser, TOKEN);
     browser.sees(".tree tr:has(.pill)", "error: <img src=x");
     browser.press("2");
     browser.sees(".processes", "Cart/");
@@ -211,11 +228,6 @@ async fn contract_c72_an_operator_inspects_and_acts_on_a_process_of_another_node
     browser.sees(".panel h2", "<img src=x");
     browser.sees(".panel pre", "<img src=x");
 
-    browser.click(".actions button", "Stop");
-    browser.sees("dialog[open]", "Sign in");
-    browser.write(TOKEN);
-    browser.press("Enter");
-    browser.sees(".top", "Sign out");
     let confirm = |action| {
         browser.click(".actions button", action);
         browser.click(".actions button", "Yes");
@@ -262,27 +274,25 @@ async fn contract_c72_an_operator_inspects_and_acts_on_a_process_of_another_node
 
 #[tokio::test]
 async fn contract_c72_only_the_token_allows_actions_and_reading_from_elsewhere() {
-    let a = Observed::start(
-        Plan::new("a")
-            .variable("NOEX_HTTP_TOKEN", TOKEN)
-            .variable("RUST_LOG", "trace"),
-    );
+    let a = Observed::start(Plan::new("a").variable("RUST_LOG", "trace"));
     let foreign = "Host: rebound.example.com";
     let signed = format!("{foreign}\r\nAuthorization: Bearer {TOKEN}");
     let wrong = format!("{signed}x");
     let statuses = |request: &str, body| {
         [LOCAL, foreign, &wrong, &signed].map(|it| send(&a, request, it, body).0)
     };
+    assert_eq!(statuses("GET /api/moment", ""), [200, 401, 401, 200]);
     for route in [
         "live",
-        "moment",
+        "moment?view=events",
+        "moment?at=1",
         "timeline?from=0&to=1",
         "search?text=a",
         "process?pid=1",
     ] {
         assert_eq!(
             statuses(&format!("GET /api/{route}"), ""),
-            [200, 401, 401, 200],
+            [401, 401, 401, 200],
             "{route}"
         );
     }
@@ -298,13 +308,13 @@ async fn contract_c72_only_the_token_allows_actions_and_reading_from_elsewhere()
     assert!(page.contains("content-security-policy: default-src 'none'"));
 
     let streams: Vec<_> = (0..40)
-        .map(|_| send(&a, "GET /api/live", LOCAL, ""))
+        .map(|_| send(&a, "GET /api/live", &signed, ""))
         .collect();
     assert!(streams.iter().any(|(status, _)| *status == 429));
     assert_eq!(send(&a, "GET /livez", foreign, "").0, 200);
     drop(streams);
     eventually("a stream is free", async || {
-        send(&a, "GET /api/live", LOCAL, "").0 == 200
+        send(&a, "GET /api/live", &signed, "").0 == 200
     })
     .await;
 
@@ -345,11 +355,7 @@ async fn the_value_of_a_field_makes_no_other_field_of_an_event() {
 async fn no_route_shows_the_contents_of_the_store_without_the_token() {
     let folder = tempfile::tempdir().unwrap();
     let store = format!("file:{}/data.redb", folder.path().display());
-    let a = Observed::start(
-        Plan::new("a")
-            .variable("NOEX_STORE", &store)
-            .variable("NOEX_HTTP_TOKEN", TOKEN),
-    );
+    let a = Observed::start(Plan::new("a").variable("NOEX_STORE", &store));
     a.request("/a/invoices").await;
     for route in [
         "states",
@@ -365,18 +371,35 @@ async fn no_route_shows_the_contents_of_the_store_without_the_token() {
     }
 
     let route = format!("process?pid={}", pid_of(&a, "invoice/7"));
-    let signed = format!("{LOCAL}\r\nNoex-Token: {TOKEN}");
+    assert_eq!(send(&a, &format!("GET /api/{route}"), LOCAL, "").0, 401);
     eventually("the token shows the state", async || {
-        let (_, response) = send(&a, &format!("GET /api/{route}"), &signed, "");
-        read_to_string(response).unwrap().contains("<img")
+        get(&a, &route).to_string().contains("<img")
     })
     .await;
-    eventually("the process answers without its state", async || {
-        let process = get(&a, &route);
-        assert_eq!(process["state"], Value::Null);
-        process["is_hidden"] == true
+}
+
+/// A proxy that adds no header sends the same requests as a local client.
+#[tokio::test]
+async fn contract_c103_a_local_request_without_the_token_gets_counts_but_no_key_or_error() {
+    const ROUTES: &str = include_str!("../../releases/01ebedac/routes.txt");
+    let a = shop("a", 1, None);
+    assert_eq!(a.request("/a/odd-texts").await, "Ok(())");
+    let port = a.port.to_string();
+    eventually("the token shows the name", async || {
+        status(&[&port], &[]).1.contains("evil")
     })
     .await;
+
+    let (_, text) = status(&[&port], &[("NOEX_HTTP_TOKEN", "")]);
+    assert!(text.contains("1 of 1 nodes up"), "{text}");
+    assert!(text.contains("▲ A process has a problem"), "{text}");
+    for request in ROUTES.lines().filter(|line| line.contains(" /api/")) {
+        let (status, response) = send(&a, request, LOCAL, "");
+        let is_public = ["GET /api/access", "GET /api/moment"].contains(&request);
+        assert_eq!(status, if is_public { 200 } else { 401 }, "{request}");
+        let response = read_to_string(response).unwrap();
+        assert!(!response.contains("evil"), "{request}: {response}");
+    }
 }
 
 /// `cargo test --workspace` enables the feature.
@@ -387,17 +410,10 @@ async fn the_page_lists_stored_states_and_alarms_and_shows_a_state_only_with_the
     let folder = tempfile::tempdir().unwrap();
     let store = format!("file:{}/data.redb", folder.path().display());
     crate::observe::ledger::write(&store).await;
-    let a = Observed::start(
-        Plan::new("a")
-            .variable("NOEX_STORE", &store)
-            .variable("NOEX_HTTP_TOKEN", TOKEN),
-    );
+    let a = Observed::start(Plan::new("a").variable("NOEX_STORE", &store));
     a.request("/a/invoices").await;
     browser.open(&format!("http://localhost:{}/#/store", a.port));
-    browser.click(".stored button", "Sign in");
-    browser.sees("dialog[open]", "Sign in");
-    browser.write(TOKEN);
-    browser.press("Enter");
+    sign_in(&browser, TOKEN);
     browser.click(".stored button", "Next page");
     browser.sees(".stored [data-row]", "59");
     browser.click(".choice button", "Next alarms");

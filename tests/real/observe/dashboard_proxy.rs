@@ -4,7 +4,7 @@ use noex_testkit::{Browser, eventually, free_port};
 use serde_json::json;
 
 use crate::nodes::plan::Plan;
-use crate::observe::dashboard::{TOKEN, status};
+use crate::observe::dashboard::{TOKEN, sign_in, status};
 use crate::observe::nginx::{Nginx, PASSWORD};
 use crate::observe::observing::Observed;
 
@@ -15,21 +15,14 @@ const BUFFERING: (&str, &str) = (
 );
 
 fn node() -> Observed {
-    Observed::start(Plan::new("a").variable("NOEX_HTTP_TOKEN", TOKEN))
-}
-
-fn sign_in(browser: &Browser) {
-    browser.sees("dialog[open]", "Sign in to see this cluster");
-    browser.write(TOKEN);
-    browser.press("Enter");
-    browser.sees(".top", "Sign out");
+    Observed::start(Plan::new("a"))
 }
 
 /// Signs in, and waits until the page has shown two moments.
 fn open(browser: &Browser, nginx: &Nginx) {
     browser.open(&format!("{}/", nginx.url()));
     browser.until(&format!("location.port == {}", nginx.port));
-    sign_in(browser);
+    sign_in(browser, TOKEN);
     browser.sees(".verdict", "1 of 1");
     let time = browser.run("pick('.clock strong', '').textContent");
     browser.until(&format!("pick('.clock strong', '').textContent != {time}"));
@@ -54,7 +47,7 @@ async fn contract_c72_the_page_works_behind_a_proxy_with_a_password_also_if_it_b
     // A refused token does not make the browser forget the password.
     browser.run("sessionStorage.setItem('token', 'of-an-earlier-run')");
     browser.press("1");
-    sign_in(&browser);
+    sign_in(&browser, TOKEN);
     browser.sees(".verdict", "1 of 1");
 
     let buffering = Nginx::start(a.port, &[BUFFERING]).await;

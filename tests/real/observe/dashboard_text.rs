@@ -2,7 +2,7 @@
 
 use noex_testkit::Browser;
 
-use crate::observe::dashboard::{shop, status};
+use crate::observe::dashboard::{TOKEN, shop, sign_in, status};
 
 /// How the page shows `CONTROLS` of `observed_shop.rs`.
 const REVEALED: &str = r"evil\u{202e}\n\u{1b}[2J\u{200f}\u{2028}\u{2067}";
@@ -35,6 +35,7 @@ async fn contract_c72_names_and_reasons_stay_text_on_the_page_and_in_a_terminal(
     let a = shop("a", 1, None);
     assert_eq!(a.request("/a/odd-texts").await, "Ok(())");
     browser.open(&format!("http://localhost:{}", a.port));
+    sign_in(&browser, TOKEN);
     browser.sees(".problem h3", &format!("{REVEALED} is suspended"));
     browser.sees(".problem h3", "\u{5d0}\u{5d1}/77 is suspended");
     browser.run(LEFT);

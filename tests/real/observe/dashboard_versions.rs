@@ -4,7 +4,7 @@ use noex_testkit::{Browser, NodeCommand, SECRET, eventually, free_port};
 use serde_json::{Value, json};
 
 use crate::nodes::plan::Plan;
-use crate::observe::dashboard::{INTERVAL, get, shop, status};
+use crate::observe::dashboard::{INTERVAL, TOKEN, get, shop, sign_in, status};
 use crate::observe::observing::Observed;
 use crate::releases::program::Release;
 
@@ -32,6 +32,7 @@ async fn contract_c72_the_page_shows_versions_formats_and_the_entity_type_with_t
     );
     assert_eq!(b.request("/b/host-wishes").await, "Ok(())");
     browser.open(&format!("http://localhost:{}", a.port));
+    sign_in(&browser, TOKEN);
     browser.sees(".node", "noex-tests 5e1f");
     browser.sees(
         ".versions",

@@ -14,6 +14,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::nodes::plan::{NodeProcess, Plan, config};
+use crate::observe::dashboard::TOKEN;
 
 const TRACE_ID: &str = "0123456789abcdef0123456789abcdef";
 const TILL: &str = r#"server="test_node::observed::Till""#;
@@ -38,6 +39,7 @@ impl Observed {
 
     fn start_on(plan: Plan, port: u16) -> Self {
         let plan = plan.program("observed").log("info");
+        let plan = plan.variable("NOEX_HTTP_TOKEN", TOKEN);
         let node = plan.variable("NOEX_HTTP", &port).start();
         let service_port = node.wait_for("its port", |_| true).parse().unwrap();
         Self {

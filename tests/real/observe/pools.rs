@@ -9,6 +9,8 @@ use noex::supervisor::PartitionSupervisor;
 use noex_testkit::{Browser, TIMEOUT};
 use tokio::time::{sleep, timeout};
 
+use crate::observe::dashboard::{TOKEN, sign_in};
+
 /// Never finishes its first item.
 struct Mill;
 
@@ -89,12 +91,14 @@ async fn contract_c98_a_pools_queue_has_a_gauge_and_only_counts_as_a_mailbox_wit
 #[ignore = "needs Chromium"]
 async fn the_dashboard_shows_the_backlog_of_a_pool() {
     let node = start(PartitionSupervisor::new("mills")).await;
-    let address = node.observer().await.listen(([127, 0, 0, 1], 0).into());
+    let observer = node.observer().await;
+    let address = observer.listen_with_token(([127, 0, 0, 1], 0).into(), TOKEN.parse().unwrap());
     let address = address.unwrap();
     let browser = Browser::start();
     let backlog = "50,000 waiting for a free worker";
 
     browser.open(&format!("http://{address}/#/tree"));
+    sign_in(&browser, TOKEN);
     browser.sees("td", backlog);
     browser.open(&format!("http://{address}/#/processes"));
     browser.sees(".processes tbody tr:first-child", backlog);

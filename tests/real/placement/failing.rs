@@ -15,7 +15,7 @@ use test_servers::fragile::{ERROR, FragileClient};
 use tokio::time::sleep;
 
 use crate::nodes::plan::{NodeProcess, Plan, config};
-use crate::observe::dashboard::status;
+use crate::observe::dashboard::{TOKEN, sign_in, status};
 
 /// No node may be considered down in these tests because the machine is busy.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -64,7 +64,7 @@ async fn contract_c96_a_child_that_is_down_is_in_the_status_the_tree_and_the_met
     let metrics = a.get("/metrics");
     let series = metrics
         .lines()
-        .find(|line| line.starts_with(r#"noex_child_down{child="all/0""#));
+        .find(|line| line.starts_with(r#"noex_child_down{child="all/#30""#));
     let category = r#"error="it fails to start; the dashboard has the error"} 1"#;
     assert!(series.unwrap().ends_with(category), "{series:?}");
     assert!(!metrics.contains("licence"));
@@ -84,6 +84,7 @@ async fn the_problem_of_a_child_that_is_down_leads_to_its_row_in_the_tree() {
     a.status_becomes(1).await;
     let browser = Browser::start();
     browser.open(&format!("http://127.0.0.1:{}/", a.port));
+    sign_in(&browser, TOKEN);
     browser.click("main a", "all/0 is down");
     browser.sees(".tree tr.failure", ERROR);
 }
@@ -203,6 +204,7 @@ impl Site {
             .interval(INTERVAL)
             .variable("TEST_BROKEN", &self.folder.path().join(name).display())
             .variable("NOEX_HTTP", &port)
+            .variable("NOEX_HTTP_TOKEN", TOKEN)
             .variable("NOEX_JOIN_TIMEOUT", "20s")
             .seed(self.node.id())
             .start();
@@ -254,7 +256,7 @@ impl Program {
     fn get(&self, path: &str) -> String {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
-        let request = format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n");
+        let request = format!("GET {path} HTTP/1.0\r\nNoex-Token: {TOKEN}\r\n\r\n");
         stream.write_all(request.as_bytes()).unwrap();
         let response = read_to_string(stream).unwrap();
         response.split_once("\r\n\r\n").unwrap().1.to_owned()

@@ -8,7 +8,7 @@ use noex_testkit::{NodeCommand, Process, eventually_within, example, free_port};
 use rustix::process::Signal;
 use tokio::time::Instant;
 
-use crate::observe::dashboard::status;
+use crate::observe::dashboard::{TOKEN, status};
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -46,7 +46,8 @@ impl Arena {
         let http_port = free_port();
         let client = node(client, "client", "games-client", interval)
             .port(port)
-            .variable("NOEX_HTTP", http_port);
+            .variable("NOEX_HTTP", http_port)
+            .variable("NOEX_HTTP_TOKEN", TOKEN);
         Self {
             client: run(&client),
             port,

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use crate::cli::terminal::Terminal;
 use crate::nodes::plan::{NodeProcess, Plan};
-use crate::observe::dashboard::{TOKEN, status};
+use crate::observe::dashboard::{TOKEN, sign_in, status};
 
 pub(crate) struct Tree {
     pub(crate) a: NodeProcess,
@@ -205,13 +205,14 @@ async fn contract_c96_operators_see_how_long_a_remote_child_has_been_starting() 
     let words = format!("encoder is slow to start ({node}): It has been starting for");
     assert_eq!(tree.status_with(&words).await, 0);
     let metrics = tree.metrics().await;
-    let series = r#"noex_child_starting_seconds{child="encoder"} "#;
+    let series = r##"noex_child_starting_seconds{child="#1c"} "##;
     let seconds = metrics.lines().find_map(|line| line.strip_prefix(series));
     assert!(seconds.unwrap().parse::<u64>().unwrap() >= 5);
     assert!(!metrics.contains("noex_child_down{"));
 
     let port = tree.port().await;
     browser.open(&format!("http://localhost:{port}"));
+    sign_in(&browser, TOKEN);
     browser.click("main a.problem", "encoder is slow to start");
     browser.until(
         "[...document.querySelectorAll('.tree tr.warning')]
@@ -221,6 +222,7 @@ async fn contract_c96_operators_see_how_long_a_remote_child_has_been_starting() 
 
     let mut top = cli();
     top.args(["top", &port]).env_clear();
+    top.env("NOEX_HTTP_TOKEN", TOKEN);
     let mut terminal = Terminal::run(top);
     terminal.expect("", &["3 of 3 nodes up"]);
     terminal.expect("3", &["encoder on c", "Starting for"]);
@@ -299,6 +301,7 @@ async fn contract_c96_operators_see_a_remote_child_under_its_supervisor() {
     let port = tree.port().await;
 
     browser.open(&format!("http://localhost:{port}"));
+    sign_in(&browser, TOKEN);
     browser.sees(".verdict", "3 of 3");
     browser.press("3");
     for row in [
@@ -316,6 +319,7 @@ async fn contract_c96_operators_see_a_remote_child_under_its_supervisor() {
 
     let mut top = cli();
     top.args(["top", &port]).env_clear();
+    top.env("NOEX_HTTP_TOKEN", TOKEN);
     let mut terminal = Terminal::run(top);
     terminal.expect("", &["3 of 3 nodes up"]);
     terminal.expect(
@@ -329,11 +333,6 @@ async fn contract_c96_operators_see_a_remote_child_under_its_supervisor() {
 
     // An operator's restart goes through the supervisor, so it does not count towards the limit.
     browser.click(".tree a", "encoder");
-    browser.click(".actions button", "Restart");
-    browser.sees("dialog[open]", "Sign in");
-    browser.write(TOKEN);
-    browser.press("Enter");
-    browser.sees(".top", "Sign out");
     browser.click(".actions button", "Restart");
     browser.click(".actions button", "Yes");
     tree.sees("-encoder@c +encoder@c").await;

@@ -9,6 +9,7 @@ use test_stores::wallet::{Wallet, WalletClient};
 
 use super::bank::{Bank, KEYS, TOKEN};
 use super::load::Load;
+use crate::observe::dashboard::sign_in;
 
 const WORSE: &str = "1.5.0 fails more often than the ordinary nodes";
 const NO_KEYS: [u32; 0] = [];
@@ -101,6 +102,7 @@ async fn contract_c92_the_dashboard_sets_a_share_and_shows_that_the_canary_is_wo
     let bank = Bank::start("panicking").await;
     let browser = Browser::start();
     browser.open(&format!("http://localhost:{}", bank.operator.port));
+    sign_in(&browser, TOKEN);
     browser.sees("[aria-label=Shares] option", "1.5.0");
     let submit = |share: &str| {
         browser.run(
@@ -112,12 +114,6 @@ async fn contract_c92_the_dashboard_sets_a_share_and_shows_that_the_canary_is_wo
         browser.press("Enter");
     };
 
-    submit("1%");
-    browser.sees("dialog[open]", "Sign in");
-    assert_eq!(bank.metric("noex_share", "1.5.0"), Some(0.0));
-    browser.write(TOKEN);
-    browser.press("Enter");
-    browser.until("!pick('button', 'Sign in')");
     submit("150%");
     browser.sees("[role=status]", "between 0% and 100%");
 

@@ -5,6 +5,7 @@ use rustix::process::Signal;
 use test_stores::wait::eventually;
 
 use super::store_front::StoreFront;
+use crate::observe::dashboard::sign_in;
 use crate::observe::prometheus::Prometheus;
 
 /// Long enough for each mistake, so that only the verdict ends a step.
@@ -35,6 +36,7 @@ async fn contract_c92_a_release_that_aborts_is_worse_after_its_restart_until_it_
     );
     let browser = Browser::start();
     browser.open(&format!("http://localhost:{a}"));
+    sign_in(&browser, shop.operator.token);
     browser.sees("[aria-label=Shares]", "worse: crash");
     browser.sees(".node.up.failure", "share 0%");
     browser.until("document.querySelectorAll('.node.up.failure').length === 1");

@@ -14,6 +14,7 @@ use super::bank::KEYS;
 use super::operator::Operator;
 use super::store_front::StoreFront;
 use crate::deploy::http_load::request;
+use crate::observe::dashboard::sign_in;
 use crate::observe::prometheus::Prometheus;
 use crate::releases::program::Release;
 
@@ -54,6 +55,7 @@ async fn contract_c92_the_script_takes_back_a_slow_release() {
     prometheus.wait_for_alert("NoexCanaryFails", r#"reason="slow""#);
     let browser = Browser::start();
     browser.open(&format!("http://localhost:{a}"));
+    sign_in(&browser, shop.operator.token);
     browser.sees("[aria-label=Shares]", "worse: slow");
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The token is only accepted in a header: as `Authorization: Bearer`, or in `Noex-Token`, which
 //! leaves `Authorization` to a proxy. Browsers send neither of them automatically, so other sites
-//! can't forge requests. The token also never appears in a URL.
+//! can't forge requests. A link has the token in its fragment, which a browser doesn't send.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -28,6 +28,18 @@ pub(super) const TOKEN_HEADER: &str = "noex-token";
 #[derive(Clone)]
 pub struct Token {
     hashes: [blake3::Hash; 2],
+    right: Right,
+}
+
+impl Token {
+    /// Returns a token that can read everything, including the store, but can't perform actions.
+    #[must_use]
+    pub const fn read_only(self) -> Self {
+        Self {
+            right: Right::Read,
+            ..self
+        }
+    }
 }
 
 /// The error returned when a string is too short to be a [`Token`], or can't be sent in an HTTP
@@ -53,13 +65,15 @@ impl FromStr for Token {
                 None
             }
         };
-        match (hash(text.trim_matches(is_blank)), hash(clean(text))) {
-            (Some(written), Some(cleaned)) => Ok(Self {
-                hashes: [written, cleaned],
-            }),
-            (Some(only), None) | (None, Some(only)) => Ok(Self { hashes: [only; 2] }),
-            (None, None) => Err(TokenError),
-        }
+        let hashes = match (hash(text.trim_matches(is_blank)), hash(clean(text))) {
+            (Some(written), Some(cleaned)) => [written, cleaned],
+            (Some(only), None) | (None, Some(only)) => [only; 2],
+            (None, None) => return Err(TokenError),
+        };
+        Ok(Self {
+            hashes,
+            right: Right::Act,
+        })
     }
 }
 
@@ -95,39 +109,40 @@ impl Access {
         }
     }
 
-    pub(super) const fn has_token(&self) -> bool {
-        self.token.is_some()
+    /// Returns what a request with the token may do.
+    pub(super) fn right_of_token(&self) -> Right {
+        self.token.as_ref().map_or(Right::None, |token| token.right)
     }
 
+    /// Only the token gives a right. Behind a proxy, any request can look like a local one.
     pub(super) fn right(&self, headers: &HeaderMap) -> Right {
-        if self.is_token_in(headers) {
-            Right::Act
-        } else if self.is_loopback && is_direct(headers) {
-            Right::Read
-        } else {
-            Right::None
+        match &self.token {
+            Some(token) if is_token_in(token, headers) => token.right,
+            Some(_) | None => Right::None,
         }
     }
 
-    fn is_token_in(&self, headers: &HeaderMap) -> bool {
-        let Some(token) = &self.token else {
-            return false;
-        };
-        // `blake3::Hash` is compared in constant time.
-        let is_token = |offered: &[u8]| token.hashes.contains(&blake3::hash(offered));
-        if let Some(authorization) = headers.get(header::AUTHORIZATION)
-            && let Some(bearer) = authorization.as_bytes().strip_prefix(b"Bearer ")
-            && is_token(bearer)
-        {
-            return true;
-        }
-        headers
-            .get(TOKEN_HEADER)
-            .is_some_and(|offered| is_token(offered.as_bytes()))
+    /// Whether a request without the token gets the counts of `noex status`.
+    pub(super) fn may_count(&self, headers: &HeaderMap) -> bool {
+        self.is_loopback && is_direct(headers)
     }
 }
 
-/// Whether a request comes from this machine, and not through a proxy or from another site.
+fn is_token_in(token: &Token, headers: &HeaderMap) -> bool {
+    // `blake3::Hash` is compared in constant time.
+    let is_token = |offered: &[u8]| token.hashes.contains(&blake3::hash(offered));
+    if let Some(authorization) = headers.get(header::AUTHORIZATION)
+        && let Some(bearer) = authorization.as_bytes().strip_prefix(b"Bearer ")
+        && is_token(bearer)
+    {
+        return true;
+    }
+    headers
+        .get(TOKEN_HEADER)
+        .is_some_and(|offered| is_token(offered.as_bytes()))
+}
+
+/// Whether a request seems to come from this machine, and not through a proxy or from another site.
 fn is_direct(headers: &HeaderMap) -> bool {
     // Check the `Host` header to prevent DNS rebinding: in that attack, the request has the
     // attacker's domain as its host.
@@ -153,22 +168,29 @@ mod tests {
 
     const TOKEN: &str = "0123456789abcdef";
 
-    fn right(bound: &str, token: Option<&str>, (name, value): (&'static str, &str)) -> Right {
+    fn access(bound: &str, token: Option<&str>) -> Access {
+        let token = token.map(|token| token.parse().unwrap());
+        Access::new(bound.parse().unwrap(), token)
+    }
+
+    fn headers((name, value): (&'static str, &str)) -> HeaderMap {
         let mut headers = HeaderMap::new();
         headers.insert("host", "localhost:9464".parse().unwrap());
         headers.insert(name, value.parse().unwrap());
-        Access::new(
-            bound.parse().unwrap(),
-            token.map(|token| token.parse().unwrap()),
-        )
-        .right(&headers)
+        headers
+    }
+
+    fn right(bound: &str, token: Option<&str>, header: (&'static str, &str)) -> Right {
+        access(bound, token).right(&headers(header))
     }
 
     #[test]
-    fn only_direct_requests_to_a_loopback_port_read_without_the_token() {
+    fn only_direct_requests_to_a_loopback_port_count_without_the_token() {
         for host in ["localhost", "127.0.0.1:1", "[::1]:1"] {
-            assert_eq!(right("::1", Some(TOKEN), ("host", host)), Right::Read);
-            assert_eq!(right("0.0.0.0", None, ("host", host)), Right::None);
+            let headers = headers(("host", host));
+            assert_eq!(access("::1", Some(TOKEN)).right(&headers), Right::None);
+            assert!(access("::1", Some(TOKEN)).may_count(&headers));
+            assert!(!access("0.0.0.0", None).may_count(&headers));
         }
         for header in [
             ("host", "localhost.example.com"),
@@ -177,7 +199,8 @@ mod tests {
             ("sec-fetch-site", "same-site"),
             ("x-forwarded-for", "10.0.0.1"),
         ] {
-            assert_eq!(right("127.0.0.1", None, header), Right::None, "{header:?}");
+            let may_count = access("127.0.0.1", None).may_count(&headers(header));
+            assert!(!may_count, "{header:?}");
         }
     }
 

@@ -13,11 +13,15 @@ mod share_survey;
 mod joined_trees;
 pub(super) mod moment;
 mod gather;
+mod counts;
+mod store_node;
 mod access;
+mod link;
 mod assets;
 mod routes;
 
 pub use access::{Token, TokenError};
 
 pub(crate) use access::Access;
-pub(crate) use routes::router;
+pub(crate) use link::print_link;
+pub(crate) use routes::{router, store_router};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{Query, Request, State};
-use axum::http::{HeaderMap, Method, StatusCode, header};
+use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::middleware::{Next, from_fn_with_state, map_response};
 use axum::response::sse::{Event, Sse};
 use axum::response::{IntoResponse, Response};
@@ -32,7 +32,7 @@ use super::share_order::ShareOrder;
 use super::share_survey::Survey;
 use super::stored::{self, Listing, Lookup};
 use super::waiting::{self, Change, Grouping};
-use super::{assets, clients, entity, shares};
+use super::{assets, clients, counts, entity, shares, store_node};
 use crate::dashboard::recording::Recording;
 use crate::dashboard::recording::job_history::JobPlots;
 use crate::dashboard::recording::timeline::Timeline;
@@ -55,22 +55,8 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'";
 
-/// The routes that show nothing of the store but counts. All others always require the token,
-/// because a key, a state, a log, a view or a message can contain secrets.
-const READ_ROUTES: [&str; 8] = [
-    "/api/live",
-    "/api/moment",
-    "/api/timeline",
-    "/api/search",
-    "/api/process",
-    "/api/backlog",
-    "/api/job-plots",
-    "/api/children",
-];
-
 struct Port {
     recording: Arc<Recording>,
-    access: Access,
     changes: Changes,
     streams: Arc<Semaphore>,
     /// Caches the JSON snapshots for the latest report, so that streams with the same selection
@@ -80,21 +66,54 @@ struct Port {
 
 type SharedMoment = Arc<OnceCell<String>>;
 
-pub(crate) fn router(recording: Arc<Recording>, access: Access) -> Router {
-    let port = Arc::new(Port {
-        changes: Changes::new(Arc::clone(&recording.state)),
-        recording,
-        access,
-        streams: Arc::new(Semaphore::new(STREAMS_MAX)),
-        moments: Mutex::default(),
-    });
+impl Port {
+    fn new(recording: Arc<Recording>) -> Arc<Self> {
+        Arc::new(Self {
+            changes: Changes::new(Arc::clone(&recording.state)),
+            recording,
+            streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+            moments: Mutex::default(),
+        })
+    }
+}
 
-    Router::new()
+pub(crate) fn router(recording: Arc<Recording>, access: Access) -> Router {
+    let gate = Arc::new(Gate {
+        access,
+        recording: Arc::clone(&recording),
+    });
+    let forward = from_fn_with_state(Arc::clone(&recording), store_node::forward);
+
+    store_routes()
+        .route_layer(forward)
+        .route("/api/store-node", get(find_store_node))
         .route("/api/live", get(live))
         .route("/api/moment", get(moment))
         .route("/api/timeline", get(timeline))
         .route("/api/search", get(search))
         .route("/api/process", get(process))
+        .route("/api/messages/outcome", get(change_outcome))
+        .route("/api/entity/connections", get(count_connections))
+        .route("/api/share", get(read_share).post(set_share))
+        .route("/api/shares", get(survey_shares))
+        .route("/api/children", get(list_children))
+        .route("/api/children/terminate", post(terminate_child))
+        .route("/api/act", post(act))
+        .route_layer(from_fn_with_state(Arc::clone(&gate), authorize))
+        // The routes after this line are public.
+        .route("/api/access", get(rights).with_state(gate))
+        .merge(assets::router())
+        .layer(map_response(secure))
+        .with_state(Port::new(recording))
+}
+
+/// Returns the routes for the nodes without a store, which have checked the token themselves.
+pub(crate) fn store_router(recording: Arc<Recording>) -> Router {
+    store_routes().with_state(Port::new(recording))
+}
+
+fn store_routes() -> Router<Arc<Port>> {
+    Router::new()
         .route("/api/states", get(states))
         .route("/api/state", get(state))
         .route("/api/details", get(details))
@@ -102,45 +121,56 @@ pub(crate) fn router(recording: Arc<Recording>, access: Access) -> Router {
         .route("/api/parked", get(parked).post(settle))
         .route("/api/messages", get(list_messages).post(change_messages))
         .route("/api/messages/count", get(count_messages))
-        .route("/api/messages/outcome", get(change_outcome))
         .route("/api/job-settings", get(job_settings).post(adjust))
         .route("/api/job-plots", get(job_plots))
         .route("/api/job-groups", get(job_groups))
         .route("/api/timers", get(timers))
         .route("/api/entities", get(find_entities))
         .route("/api/entity", get(read_entity))
-        .route("/api/entity/connections", get(count_connections))
         .route("/api/entity/delete", post(delete_entity))
-        .route("/api/share", get(read_share).post(set_share))
-        .route("/api/shares", get(survey_shares))
-        .route("/api/children", get(list_children))
-        .route("/api/children/terminate", post(terminate_child))
-        .route("/api/act", post(act))
-        .route_layer(from_fn_with_state(Arc::clone(&port), authorize))
-        // The routes after this line are public.
-        .route("/api/access", get(rights))
-        .merge(assets::router())
-        .layer(map_response(secure))
-        .with_state(port)
 }
 
-async fn authorize(port: State<Arc<Port>>, request: Request, next: Next) -> Response {
-    let needed = if request.method() == Method::GET && READ_ROUTES.contains(&request.uri().path()) {
-        Right::Read
-    } else {
-        Right::Act
-    };
-    if port.access.right(request.headers()) < needed {
-        let text = "this request needs the node's NOEX_HTTP_TOKEN\n";
-        // After a 401, a browser forgets the password that it has sent to a proxy.
-        let status = if request.headers().contains_key(TOKEN_HEADER) {
-            StatusCode::FORBIDDEN
-        } else {
-            StatusCode::UNAUTHORIZED
-        };
-        return (status, [(header::WWW_AUTHENTICATE, "Bearer")], text).into_response();
+/// What is needed to answer a request before its token is accepted.
+struct Gate {
+    access: Access,
+    recording: Arc<Recording>,
+}
+
+/// A read-only token may send any `GET` request, so such a route must change nothing.
+async fn authorize(gate: State<Arc<Gate>>, request: Request, next: Next) -> Response {
+    let is_read = request.method() == Method::GET;
+    let needed = if is_read { Right::Read } else { Right::Act };
+    let right = gate.access.right(request.headers());
+    if right >= needed {
+        return next.run(request).await;
     }
-    next.run(request).await
+    if is_read
+        && is_status(request.uri())
+        && gate.access.may_count(request.headers())
+        && let Ok(Query(selection)) = Query::<Selection>::try_from_uri(request.uri())
+    {
+        let json = gather::moment(&gate.recording, &selection).await;
+        let moment = serde_json::from_str(&json).expect("a moment is JSON");
+        return Json(counts::of_moment(&moment)).into_response();
+    }
+
+    let text = if right == Right::Read {
+        "this token only reads; to act, start the node with NOEX_HTTP_TOKEN\n"
+    } else {
+        "this request needs the node's NOEX_HTTP_TOKEN\n"
+    };
+    // After a 401, a browser forgets the password that it has sent to a proxy.
+    let status = if request.headers().contains_key(TOKEN_HEADER) {
+        StatusCode::FORBIDDEN
+    } else {
+        StatusCode::UNAUTHORIZED
+    };
+    (status, [(header::WWW_AUTHENTICATE, "Bearer")], text).into_response()
+}
+
+/// Whether this is the request of `noex status`, or of the first page of `noex top`.
+fn is_status(uri: &Uri) -> bool {
+    uri.path() == "/api/moment" && matches!(uri.query(), None | Some("view=status"))
 }
 
 async fn secure(response: Response) -> impl IntoResponse {
@@ -152,8 +182,17 @@ async fn secure(response: Response) -> impl IntoResponse {
     (headers, response)
 }
 
-async fn rights(port: State<Arc<Port>>, headers: HeaderMap) -> impl IntoResponse {
-    Json(json!({ "right": port.access.right(&headers), "has_token": port.access.has_token() }))
+async fn rights(gate: State<Arc<Gate>>, headers: HeaderMap) -> impl IntoResponse {
+    let right_of_token = gate.access.right_of_token();
+    Json(json!({
+        "right": gate.access.right(&headers),
+        "has_token": right_of_token == Right::Act,
+        "has_read_token": right_of_token == Right::Read,
+    }))
+}
+
+async fn find_store_node(port: State<Arc<Port>>) -> Json<Option<NodeId>> {
+    Json(store_node::find(&port.recording))
 }
 
 /// Streams snapshots of the cluster: one immediately, and then one after each new report.
@@ -226,18 +265,8 @@ struct Target {
     pid: String,
 }
 
-async fn process(
-    port: State<Arc<Port>>,
-    target: Query<Target>,
-    headers: HeaderMap,
-) -> impl IntoResponse {
-    let mut lookup = gather::process(&port.recording, &target.pid).await;
-    if let gather::Lookup::Running(inspection) = &mut lookup
-        && port.access.right(&headers) < Right::Act
-    {
-        inspection.hide_stored_state();
-    }
-    Json(lookup)
+async fn process(port: State<Arc<Port>>, target: Query<Target>) -> impl IntoResponse {
+    Json(gather::process(&port.recording, &target.pid).await)
 }
 
 async fn act(

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::problem::Problem;
 use super::standing::{Loss, Standing};
+use super::time::Millis;
 use super::versions::Versions;
 use crate::failures::{Category, Tally};
 
@@ -46,6 +47,11 @@ pub(crate) struct Brief {
     pub(crate) ends: BTreeMap<String, Ends>,
     /// Whether a server of the node has a connection.
     pub(crate) has_clients: bool,
+    /// Whether the node has a store, and answers requests to read it.
+    pub(crate) has_store: bool,
+    /// The time of the last report that the node offers to copy. A node without one may not know
+    /// the request for a copy.
+    pub(crate) offered_at: Option<Millis>,
     /// The number of nodes that have forwarded this brief.
     pub(crate) hops: u8,
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use noex_core::inspect::Status;
 use noex_core::{LocalNode, NodeId, Pid};
+use noex_durable::KeyPattern;
 use noex_gen_server::connections::Counts;
 use noex_gen_server::versions::Catalog;
 use serde::{Deserialize, Serialize};
@@ -17,11 +18,15 @@ use crate::dashboard::report::census::{Census, Process, Top, Trouble};
 use crate::dashboard::report::events::since_epoch;
 use crate::dashboard::report::names::{Names, for_each_name, short_type};
 use crate::dashboard::report::time::{Millis, millis};
-use crate::processes::{self, ANSWER_TIMEOUT, STATE_SIZE_MAX, unblock};
+use crate::processes::{self, ANSWER_TIMEOUT, STATE_SIZE_MAX, global_names, unblock};
+use crate::supervisors::is_supervisor;
 use crate::watch::pause_after;
 
 /// The maximum length of each list of related processes, such as links or monitors.
 const RELATIVES_MAX: usize = 20;
+
+/// The maximum number of exact matches of a search.
+const EXACT_MAX: usize = 50;
 
 const REFRESH_MIN: Duration = Duration::from_secs(1);
 
@@ -36,17 +41,16 @@ pub(crate) struct Inspection {
     process: Process,
     status: Status,
     is_traced: bool,
+    /// Whether the store has its state. `None` if its node does not say.
+    #[serde(default)]
+    is_durable: Option<bool>,
+    #[serde(default)]
+    is_supervisor: bool,
     /// The number of connections that the server lists.
     #[serde(default)]
     connections: usize,
     messages: Vec<Message>,
     state: Option<String>,
-    /// Whether the state is of a type that can't be stored.
-    #[serde(default)]
-    is_never_stored: bool,
-    /// Whether the state was left out, because the request lacks the token.
-    #[serde(default)]
-    is_hidden: bool,
     /// Whether the process was too busy to answer the request for its state.
     is_busy: bool,
     /// The processes and nodes from which this process is waiting for a reply.
@@ -59,16 +63,6 @@ pub(crate) struct Inspection {
     /// How long a client should wait before it requests this process again. The more expensive the
     /// inspection was, the longer the delay.
     refresh: Millis,
-}
-
-impl Inspection {
-    /// Removes the state if it may be one that the store has.
-    pub(crate) fn hide_stored_state(&mut self) {
-        if self.state.is_some() && !self.is_never_stored {
-            self.state = None;
-            self.is_hidden = true;
-        }
-    }
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -92,6 +86,9 @@ pub(crate) struct Matches {
     /// The top matches for each sort order: mailbox length, rate, memory and age.
     processes: Vec<Process>,
     total: usize,
+    /// The processes that have the text as their whole key or name. `None` if the node does not say.
+    #[serde(default)]
+    exact: Option<Vec<Process>>,
 }
 
 /// Returns the details of a local process, or `None` if it is not running.
@@ -115,8 +112,22 @@ pub(crate) async fn inspect(recording: &Recording, pid: Pid) -> Option<Inspectio
 
 /// Finds the processes that have `text` in their name or type, or as their pid.
 pub(crate) async fn search(recording: &Recording, text: &str) -> Matches {
-    let text = text.to_lowercase();
+    let text = text.to_owned();
     scan(recording, move |scan| scan.search(&text)).await
+}
+
+/// Returns what can be the key in `text`: all of it, or what follows the name of the entity type.
+pub(crate) fn key_texts<'a>(protocol: &str, text: &'a str) -> Vec<&'a str> {
+    let mut texts = vec![text];
+    for name in [protocol, &short_type(protocol)] {
+        if let Some(rest) = text.strip_prefix(name)
+            && let Some(key) = rest.strip_prefix([' ', '/'])
+            && !texts.contains(&key)
+        {
+            texts.push(key);
+        }
+    }
+    texts
 }
 
 /// Parses a pid from its `Display` form. That form has only the upper half of the node's creation
@@ -163,9 +174,10 @@ struct Scan<'a> {
 impl Scan<'_> {
     fn inspect(&self, pid: Pid) -> Option<Inspection> {
         let info = self.node.process_info(pid)?;
-        let can_be_stored = Catalog::entries(self.node)
+        let is_durable = Catalog::entries(self.node)
             .iter()
-            .any(|entry| entry.format.is_some() && info.server == Some(entry.server));
+            .any(|entry| entry.is_durable && info.server == Some(entry.server));
+        let summary = self.node.process_summary(pid)?;
         let awaited = self.node.awaited_by(pid);
 
         let lists = [
@@ -196,16 +208,14 @@ impl Scan<'_> {
 
         Some(Inspection {
             node: self.node.id().clone(),
-            process: self
-                .census
-                .describe(&self.node.process_summary(pid)?, &names),
+            process: self.census.describe(&summary, &names),
             status: info.status,
             is_traced: info.traced,
+            is_durable: Some(is_durable),
+            is_supervisor: is_supervisor(&summary),
             connections: Counts::of(self.node).of_server(pid),
             messages: messages.collect(),
             state: None,
-            is_never_stored: !can_be_stored,
-            is_hidden: false,
             is_busy: true,
             called,
             called_nodes: awaited.nodes,
@@ -219,7 +229,8 @@ impl Scan<'_> {
         })
     }
 
-    fn search(&self, text: &str) -> Matches {
+    fn search(&self, written: &str) -> Matches {
+        let text = &written.to_lowercase();
         let matches = |name: &str| name.to_lowercase().contains(text);
         let children = self.listed_names().filter(|(_, name)| matches(name));
         let mut named: BTreeSet<Pid> = children.map(|(pid, _)| pid).collect();
@@ -243,16 +254,47 @@ impl Scan<'_> {
                 total += 1;
             }
         }
-        let names = self.names(top.pids());
-        let found = BTreeSet::from_iter(top.pids())
-            .into_iter()
-            .filter_map(|pid| self.node.process_summary(pid));
-        Matches {
-            processes: found
+        let exact = self.exact_matches(written);
+        let names = self.names(top.pids().chain(exact.iter().copied()));
+        let describe = |pids: BTreeSet<Pid>| -> Vec<Process> {
+            pids.into_iter()
+                .filter_map(|pid| self.node.process_summary(pid))
                 .map(|process| self.census.describe(&process, &names))
-                .collect(),
+                .collect()
+        };
+        Matches {
+            processes: describe(top.pids().collect()),
             total,
+            exact: Some(describe(exact)),
         }
+    }
+
+    /// Returns the entities with the key `text`, and the processes with this name. A name such as
+    /// `room/lobby` also has the key `lobby`.
+    fn exact_matches(&self, text: &str) -> BTreeSet<Pid> {
+        let mut found = Vec::new();
+        for table in self.node.entity_tables() {
+            let mut keys = BTreeSet::new();
+            for text in key_texts(table.name(), text) {
+                keys.extend(KeyPattern::written(text).readings().iter().cloned());
+            }
+            table.for_each(&mut |_slot, key, pid| {
+                if keys.contains(key) {
+                    found.push(pid);
+                }
+            });
+        }
+
+        let ending = format!("/{text}");
+        let is_meant = |name: &str| name == text || name.ends_with(&ending);
+        for (name, pid) in self.node.names().into_iter().chain(global_names(self.node)) {
+            if is_meant(&name) {
+                found.push(pid);
+            }
+        }
+        let children = self.listed_names().filter(|(_, name)| *name == text);
+        found.extend(children.map(|(pid, _)| pid));
+        found.into_iter().take(EXACT_MAX).collect()
     }
 
     fn names(&self, pids: impl Iterator<Item = Pid>) -> Names {

@@ -3,3 +3,4 @@
 pub(super) mod inspection;
 pub(super) mod action;
 pub(super) mod share_state;
+pub(super) mod store_read;

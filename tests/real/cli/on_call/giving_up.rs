@@ -16,6 +16,7 @@ use super::shop::MARKUP;
 use super::terminal::run;
 use crate::cli::parked_tools::TOKEN;
 use crate::cli::program::file_url;
+use crate::observe::dashboard::sign_in;
 
 #[derive(Serialize, Deserialize)]
 struct Invoice;
@@ -77,6 +78,7 @@ async fn the_dashboard_counts_and_lists_the_jobs_that_gave_up() {
     let (_node, address) = start(&folder).await;
     let browser = Browser::start();
     browser.open(&format!("http://localhost:{}/", address.port()));
+    sign_in(&browser, TOKEN);
     browser.sees(".problem", "2 jobs have given up");
     browser.click(".problem", "Jobs of invoice.mail fail");
     browser.sees(".jobs .gave-up", "2");
@@ -85,10 +87,6 @@ async fn the_dashboard_counts_and_lists_the_jobs_that_gave_up() {
     browser.sees(".given-up li", MARKUP);
     check_layout(&browser);
 
-    browser.click(".stored button", "Sign in");
-    browser.sees("dialog[open]", "Sign in");
-    browser.write(TOKEN);
-    browser.press("Enter");
     browser.sees(".controls", "All jobs");
     browser.click(".given-up a", "ann");
     browser.sees(".story li", "gave up after");

@@ -11,6 +11,7 @@ use test_stores::wait::eventually;
 use super::shop::{ADDRESS, CHECKOUT, MARKUP, Shop};
 use crate::cli::parked_tools::{TOKEN, send};
 use crate::cli::program::file_url;
+use crate::observe::dashboard::sign_in;
 
 fn find(browser: &Browser, key: &str) {
     browser.press("f");
@@ -44,10 +45,7 @@ async fn contract_c84_the_dashboard_does_each_task() {
     }
     let browser = Browser::start();
     browser.open(&format!("http://localhost:{}/#/jobs", shop.address.port()));
-    browser.click(".stored button", "Sign in");
-    browser.sees("dialog[open]", "Sign in");
-    browser.write(TOKEN);
-    browser.press("Enter");
+    sign_in(&browser, TOKEN);
 
     // Which tenant has the backlog?
     browser.click(".jobs a", "sale.export");
