@@ -19,6 +19,7 @@ mapfile -t tools < <(command -v cc ar as ld bash dirname)
 ln -s "$(rustc --print sysroot)"/bin/{cargo,rustc,rustdoc} "${tools[@]}" "$work/bin"
 unset CARGO_TARGET_DIR "${!NOEX_@}"
 as_user=(env "PATH=$work/bin" "TMPDIR=$work/tmp")
+token=$(od -An -N16 -tx1 /dev/urandom | tr -d ' ')
 
 fail() {
     echo "first run: $*" >&2
@@ -35,7 +36,8 @@ block() {
 # Prints the response to a request for a port and a path. `method` can replace GET.
 get() (
     exec 3<>"/dev/tcp/127.0.0.1/$1"
-    printf '%s %s HTTP/1.0\r\nhost: localhost\r\n\r\n' "${method-GET}" "$2" >&3
+    printf '%s %s HTTP/1.0\r\nhost: localhost\r\nnoex-token: %s\r\n\r\n' \
+        "${method-GET}" "$2" "$token" >&3
     timeout 10 cat <&3
 ) 2>/dev/null
 
@@ -59,9 +61,9 @@ processor_time() {
 cd "$work/noex"
 read -ra command < <(block sh | sed 's/ *#.*//')
 echo "\$ ${command[*]}"
-# There is no terminal here, so the cluster needs `--stay`.
+# There is no terminal here, so the cluster needs `--stay`, and prints no link with a token.
 mkfifo "$work/output"
-"${as_user[@]}" "${command[@]}" --quiet -- --stay >"$work/output" &
+"${as_user[@]}" "NOEX_HTTP_TOKEN=$token" "${command[@]}" --quiet -- --stay >"$work/output" &
 cluster=$!
 exec 4<"$work/output"
 line='' output='' ports=()
@@ -80,6 +82,8 @@ eventually has "$dashboard" / '<title>noex'
 for name in a b c; do
     eventually has "$dashboard" /api/moment '"name":"'$name'","state":"up"'
 done
+# This node has no store of its own.
+eventually has "$dashboard" /api/states Lamp
 for port in "${ports[@]}"; do
     eventually has "$port" / '<title>Auction'
     eventually has "$port" /rooms/Lamp '"bidder"'

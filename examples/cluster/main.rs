@@ -16,6 +16,7 @@
     reason = "the bidders are outside of the cluster, and have no runtime"
 )]
 
+mod access;
 #[path = "../auction/auction.rs"]
 mod auction;
 mod bidders;
@@ -36,6 +37,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 use std::{env, thread};
 
+use crate::access::Access;
 use crate::bidders::{Bidders, ROOMS, Tally};
 use crate::folder::Folder;
 use crate::node::{FILE_OWNER, NodeProcess, Ports, Storage, wait_until};
@@ -80,19 +82,28 @@ fn run(stays: bool) -> Result<()> {
 }
 
 fn run_in(folder: &Path, stays: bool) -> Result<()> {
-    let (bidders, mut nodes) = deploy_and_crash(folder)?;
+    let ports = Ports::find()?;
+    let access = Access::choose()?;
+    let (bidders, mut nodes) = deploy_and_crash(folder, &ports, &access)?;
     if stays {
+        println!(
+            "\nEach node has a dashboard, which shows the whole cluster and the stored rooms:"
+        );
+        access.print(&ports.dashboard);
         return stay(&mut nodes, &bidders);
     }
     println!("\nDone. To look at the pages, run this again with `-- --stay`.");
     Ok(())
 }
 
-fn deploy_and_crash(folder: &Path) -> Result<(Bidders, Vec<NodeProcess>)> {
+fn deploy_and_crash(
+    folder: &Path,
+    ports: &Ports,
+    access: &Access,
+) -> Result<(Bidders, Vec<NodeProcess>)> {
     let store = choose_store(folder)?;
-    let ports = Ports::find()?;
     let start = |storage: &Storage| {
-        let nodes = NodeProcess::start_all(storage, &ports, folder)?;
+        let nodes = NodeProcess::start_all(storage, ports, access, folder)?;
         let bidders = Bidders::start(&nodes);
         bidders.wait_for_round()?;
         Ok::<_, Error>((bidders, nodes))
@@ -107,7 +118,7 @@ fn deploy_and_crash(folder: &Path) -> Result<(Bidders, Vec<NodeProcess>)> {
     let count = ROOMS.len();
     println!("Three nodes run an auction house, and clients bid in {count} rooms.");
     println!("   auction:   http://localhost:{}", ports.auction[0]);
-    println!("   dashboard: http://localhost:{}", ports.dashboard[0]);
+    access.print(&ports.dashboard[..1]);
     println!("   logs:      {}", node::log_path(folder, "*").display());
 
     println!("\n1. Deploying: each node is restarted, and its rooms move to the others");
@@ -207,6 +218,8 @@ fn report(tally: &Tally) -> Result<()> {
 
 /// Restarts the nodes that the user ends.
 fn stay(nodes: &mut [NodeProcess], bidders: &Bidders) -> Result<()> {
+    bidders.expect_person();
+    bidders.wait_for_round()?;
     println!("\nThe cluster runs until Ctrl+C. Place a bid, and `{KILL}` a node:");
     for node in &*nodes {
         println!("   {node}");

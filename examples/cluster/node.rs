@@ -11,6 +11,7 @@ use std::{env, thread};
 
 use noex::prelude::*;
 
+use crate::access::Access;
 use crate::{http, program};
 
 /// The time between two checks of a condition.
@@ -58,7 +59,12 @@ pub(crate) struct NodeProcess {
 
 impl NodeProcess {
     /// Starts all nodes, and waits until they serve requests.
-    pub(crate) fn start_all(storage: &Storage, ports: &Ports, logs: &Path) -> Result<Vec<Self>> {
+    pub(crate) fn start_all(
+        storage: &Storage,
+        ports: &Ports,
+        access: &Access,
+        logs: &Path,
+    ) -> Result<Vec<Self>> {
         let seeds = ports.cluster.map(|port| format!("127.0.0.1:{port}"));
         let secret = Secret::generate();
         let mut nodes = Vec::new();
@@ -78,10 +84,10 @@ impl NodeProcess {
                 // its own copy of each room, and the bids in that copy are lost when the nodes meet.
                 .env("NOEX_JOIN_TIMEOUT", "1h")
                 .env("NOEX_SECRET", secret.expose())
-                .env("NOEX_HTTP", ports.dashboard[index].to_string())
                 .env("HTTP_ADDR", format!("127.0.0.1:{}", ports.auction[index]))
                 .stdin(Stdio::piped())
                 .stderr(File::create(log_path(logs, name))?);
+            access.configure(&mut command, ports.dashboard[index]);
             match storage {
                 Storage::Memory => command.arg(program::MOVABLE),
                 Storage::File(_) if name != FILE_OWNER => command.arg(program::DURABLE),
