@@ -31,6 +31,10 @@ pub(crate) struct Change {
     pub(crate) verdict: RowVerdict,
     /// Whether it discards what filters select, or what is not parked.
     pub(crate) is_drastic: bool,
+    /// Whether it names one message.
+    pub(crate) has_id: bool,
+    /// Whether the owners of discarded jobs get no result.
+    pub(crate) is_silent: bool,
     pub(crate) is_confirmed: bool,
 }
 
@@ -46,6 +50,17 @@ impl Change {
             _ => format!("{count} {noun}s"),
         }
     }
+
+    fn effect_on_owners(&self, count: u64) -> String {
+        if self.is_silent {
+            return "no owner will be told: no `then` handler runs".into();
+        }
+        let owners = match count {
+            1 => "1 owner will be told".into(),
+            _ => format!("{count} owners will be told, one for each job"),
+        };
+        format!("{owners}: the `then` handler, if any, gets an error; `--silently` tells none")
+    }
 }
 
 pub(crate) fn run(store: &str, change: &Change) -> Outcome<ExitCode> {
@@ -54,7 +69,10 @@ pub(crate) fn run(store: &str, change: &Change) -> Outcome<ExitCode> {
         return Ok(ExitCode::FAILURE);
     };
 
-    if change.is_drastic {
+    let has_owners = change.verdict == RowVerdict::Discard && tally.owners > 0;
+    // The handlers of many owners can do as much harm as the loss of the jobs.
+    let needs_confirmation = change.is_drastic || has_owners && !change.has_id;
+    if needs_confirmation {
         let filter = harmless(&change.filter.to_string());
         let count = change.amount(tally.count);
         writeln!(
@@ -62,6 +80,11 @@ pub(crate) fn run(store: &str, change: &Change) -> Outcome<ExitCode> {
             "selected {count} ({} parked): {filter}",
             tally.parked
         )?;
+    }
+    if has_owners {
+        writeln!(stdout(), "{}", change.effect_on_owners(tally.owners))?;
+    }
+    if needs_confirmation {
         confirm(change.is_confirmed, "discard them permanently")?;
     }
     let is_retry = matches!(change.verdict, RowVerdict::Retry | RowVerdict::Hasten);
@@ -161,6 +184,7 @@ async fn open_and_apply(store: &str, filter: &MessageFilter, change: &Change) ->
         RowVerdict::Park => "park",
         RowVerdict::Hasten => "retry now",
         RowVerdict::Retry => "retry",
+        RowVerdict::Discard | RowVerdict::GiveUp if change.is_silent => "discard silently",
         RowVerdict::Discard | RowVerdict::GiveUp => "discard",
     };
     announce(&mut operator, format!("{verb} {filter}")).await;
@@ -179,6 +203,9 @@ async fn apply(
     let mut selection = Selection::new(backend.auxiliary(), filter).await?;
     if !backend.is_shared() {
         selection.assume_no_servers();
+    }
+    if change.is_silent {
+        selection.tell_no_owner();
     }
     match change.verdict {
         RowVerdict::Park => selection.park().await,

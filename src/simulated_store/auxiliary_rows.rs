@@ -361,7 +361,7 @@ impl AuxiliaryData {
         let selected = self.messages.iter().filter(|((key, id), (_, message))| {
             key.kind == list.kind
                 && Some((&key.key, id)) > after
-                && (message.due.is_parked() || !list.is_parked_only)
+                && (message.is_parked() || !list.is_parked_only)
         });
         let rows = selected.map(|((key, _), (slot, message))| {
             (
@@ -386,6 +386,10 @@ impl AuxiliaryData {
                 kind: Arc::clone(kind),
                 ..Backlog::default()
             });
+            if message.has_trials() {
+                backlog.parked += 1;
+                continue;
+            }
             backlog.add(
                 &message.id,
                 message.due,

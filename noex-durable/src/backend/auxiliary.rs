@@ -300,7 +300,7 @@ pub struct Message {
     pub since: StoredTime,
     /// How often its handling has failed.
     pub failures: u32,
-    /// The cause of the last failure.
+    /// The [cause](Self::cause) of the last failure, in its stored form.
     pub error: Option<Arc<str>>,
     /// The encoded cast.
     pub data: Bytes,

@@ -235,7 +235,8 @@ impl MessageList {
 /// What an operator does to a message or a timer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RowVerdict {
-    /// It is parked, and counts as failed at least once, so that it blocks its lane.
+    /// It is parked, and counts as failed at least once, so that it blocks its lane. This ends its
+    /// [trials](Message::has_trials).
     Park,
     /// If it is parked, it is due again, with one failure. If it has no error, it has never failed,
     /// and becomes what it was before it was parked.
@@ -252,11 +253,11 @@ pub enum RowVerdict {
 impl RowVerdict {
     /// Returns `true` if this changes `message`.
     #[must_use]
-    pub const fn applies_to(self, message: &Message) -> bool {
+    pub fn applies_to(self, message: &Message) -> bool {
         match self {
             Self::Park => !message.due.is_parked(),
             Self::Hasten => message.failures > 0 && message.due.is_delay(),
-            Self::Retry | Self::Discard | Self::GiveUp => message.due.is_parked(),
+            Self::Retry | Self::Discard | Self::GiveUp => message.is_parked(),
         }
     }
 
@@ -320,7 +321,7 @@ impl Backlog {
         self.oldest = Some(self.oldest.unwrap_or(since).min(since));
     }
 
-    /// Counts any row.
+    /// Counts any row that has no [trials](Message::has_trials).
     pub fn add(&mut self, id: &MessageId, due: NextAttempt, since: StoredTime, has_failed: bool) {
         if due.is_parked() {
             self.parked += 1;

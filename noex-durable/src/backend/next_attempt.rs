@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use super::{StoredTime, stored};
 
-/// When a message or a timer is tried next: at once, at a time, or never because it is parked.
+/// When a message or a timer is tried next: at once, at a time, or not until an operator says so.
 ///
 /// Values sort in this order, like their stored form.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -105,7 +105,8 @@ impl NextAttempt {
         self.0 == Self::AT_ONCE.0
     }
 
-    /// Returns `true` for [`PARKED`](Self::PARKED).
+    /// Returns `true` for [`PARKED`](Self::PARKED). A row with another value can
+    /// [be parked](super::auxiliary::Message::is_parked) too.
     #[must_use]
     pub const fn is_parked(self) -> bool {
         self.0 == Self::PARKED.0

@@ -49,6 +49,12 @@ macro_rules! __stored {
     (given_up) => {
         "it is discarded, and waits for a node that has its function"
     };
+    (failures_max) => {
+        20
+    };
+    (trial_mark) => {
+        "parked, and retried about hourly: "
+    };
     (hex_running_lanes) => {
         "00fc"
     };

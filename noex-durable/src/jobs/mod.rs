@@ -29,7 +29,7 @@ pub(crate) use orders::remove_tickets;
 pub(crate) use queue::CONTROLS_TIME;
 pub(crate) use reports::report_dropped_result;
 pub(crate) use rows::{
-    JobRow, Span, StartOrder, is_discarded, read_steps, remove_series, request_to_cancel,
-    verdict_to_discard, with_first_steps,
+    JobRow, Span, StartOrder, is_discarded, may_have_series, read_steps, remove_series,
+    request_to_cancel, verdict_to_discard, with_first_steps,
 };
 pub(crate) use shell::Activities;

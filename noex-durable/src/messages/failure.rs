@@ -7,15 +7,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::series::next_run;
-use crate::backend::StoredTime;
 use crate::backend::auxiliary::{Message, NextAttempt};
+use crate::backend::{StoredTime, stored, with_trial_mark};
 
 /// The limits of the delay before the next attempt, in milliseconds.
 const BACKOFF_MIN: Duration = Duration::from_secs(1);
 pub(crate) const BACKOFF_MAX: Duration = Duration::from_mins(5);
 
 /// A message is parked after this many failures, which takes about an hour.
-pub(crate) const FAILURES_MAX: u32 = 20;
+pub(crate) const FAILURES_MAX: u32 = stored!(failures_max);
 
 /// The maximum size of the stored cause.
 const ERROR_BYTES_MAX: usize = 1_024;
@@ -60,6 +60,8 @@ impl Precaution {
         let has_crashed = row.error.as_deref() == Some(UNFINISHED);
         if has_crashed && row.failures >= FAILURES_MAX {
             Self::Park
+        } else if row.has_trials() && row.cause() == Some(UNFINISHED) {
+            Self::Suspect(Company::None)
         } else if has_crashed && row.failures + CRASH_FAILURES >= FAILURES_MAX {
             Self::Suspect(Company::None)
         } else if has_crashed && row.failures >= 2 * CRASH_FAILURES {
@@ -76,8 +78,18 @@ impl Precaution {
 
 /// Returns the row of a message whose attempt begins at the time `now`.
 pub(crate) fn before_attempt(message: Message, now: StoredTime) -> Message {
+    let is_last = Precaution::for_row(&message, true) == Precaution::Suspect(Company::None);
+    if message.has_trials() && !is_last {
+        // It stays parked during its trial.
+        return Message {
+            due: NextAttempt::at(now),
+            error: Some(with_trial_mark(UNFINISHED)),
+            ..message
+        };
+    }
+
     let mut failures = message.failures.saturating_add(CRASH_FAILURES);
-    if Precaution::for_row(&message, true) != Precaution::Suspect(Company::None) {
+    if !is_last {
         // The crash may be the fault of another message.
         failures = failures.min(FAILURES_MAX - 1);
     }
@@ -100,23 +112,31 @@ pub(crate) fn after_crashes(message: Message) -> Message {
 }
 
 /// Returns the row of a message after it has failed at the time `now`. A recurring timer is not
-/// parked, and is tried again no later than at its next run.
-pub(crate) fn after_failure(message: Message, cause: &str, now: StoredTime) -> Message {
+/// parked, and is tried again no later than at its next run. A row that is parked is tried after the
+/// `trial_delay`.
+pub(crate) fn after_failure(
+    message: Message,
+    cause: &str,
+    trial_delay: Duration,
+    now: StoredTime,
+) -> Message {
     let earlier = message.failures;
     let earlier = earlier.saturating_sub(awaits_release(message.error.as_deref()).into());
     let failures = earlier.saturating_add(1);
     let retry = NextAttempt::at(now + backoff(earlier));
+    let mut error = stored_cause(cause);
     let due = if let Ok(Some(next)) = next_run(&message, now) {
         retry.min(next.due)
     } else if failures >= FAILURES_MAX {
-        NextAttempt::PARKED
+        error = with_trial_mark(&error);
+        NextAttempt::at(now + trial_delay)
     } else {
         retry
     };
     Message {
         due,
         failures,
-        error: Some(stored_cause(cause)),
+        error: Some(error),
         ..message
     }
 }
@@ -170,9 +190,13 @@ mod tests {
     use super::super::intake::tests::row;
     use super::*;
 
+    const HOUR: Duration = Duration::from_hours(1);
+    const IN_AN_HOUR: NextAttempt = NextAttempt::from_stored(3_600_000);
+
     #[test]
     fn the_delay_doubles_up_to_five_minutes_and_the_twentieth_failure_parks() {
-        let next = |message: &Message| Some(after_failure(message.clone(), "", StoredTime::ZERO));
+        let next =
+            |message: &Message| Some(after_failure(message.clone(), "", HOUR, StoredTime::ZERO));
         let dues: Vec<_> = std::iter::successors(Some(row(1, 1, 0)), next)
             .map(|message| message.due)
             .take(21)
@@ -189,7 +213,7 @@ mod tests {
             dues[19..],
             [
                 NextAttempt::at(StoredTime::from_millis(300_000)),
-                NextAttempt::PARKED
+                IN_AN_HOUR
             ]
         );
     }
@@ -202,7 +226,7 @@ mod tests {
                 data: encode_value(&json!({ "every": every })).unwrap(),
                 ..row(0, 0, 1)
             };
-            after_failure(timer, "", StoredTime::from_millis(10)).due
+            after_failure(timer, "", HOUR, StoredTime::from_millis(10)).due
         };
         assert_eq!(
             due(json!({ "period": 500 })),
@@ -214,7 +238,7 @@ mod tests {
         );
         let cron = json!({ "cron": { "expression": "@daily", "zone": "Mars" } });
         for every in [cron, json!({ "period": 0 }), json!({ "tide": 1 })] {
-            assert_eq!(due(every), NextAttempt::PARKED);
+            assert_eq!(due(every), NextAttempt::from_stored(3_600_010));
         }
     }
 
@@ -241,11 +265,37 @@ mod tests {
     }
 
     #[test]
+    fn contract_c103_a_message_stays_parked_in_its_trial_and_crashes_end_its_trials() {
+        let failed = Message {
+            failures: 19,
+            ..row(1, 1, 0)
+        };
+        let parked = after_failure(failed, "down", HOUR, StoredTime::ZERO);
+        assert_eq!(
+            parked.error.as_deref(),
+            Some("parked, and retried about hourly: down")
+        );
+        assert_eq!(Precaution::for_row(&parked, false), Precaution::Count);
+
+        let begun = before_attempt(parked, StoredTime::ZERO);
+        assert!(begun.is_parked());
+        let alone = Precaution::Suspect(Company::None);
+        assert_eq!(Precaution::for_row(&begun, true), alone);
+
+        let begun_alone = before_attempt(begun, StoredTime::ZERO);
+        assert_eq!(Precaution::for_row(&begun_alone, true), Precaution::Park);
+        assert!(!after_crashes(begun_alone).has_trials());
+    }
+
+    #[test]
     fn waiting_for_a_release_uses_up_no_attempt() {
         let wait = |message| awaiting_release(message, "bonus", StoredTime::from_millis(900_000));
         let waiting = wait(wait(wait(row(1, 1, 0))));
         assert_eq!(waiting.failures, 1);
-        assert_eq!(after_failure(waiting, "", StoredTime::ZERO).failures, 1);
+        assert_eq!(
+            after_failure(waiting, "", HOUR, StoredTime::ZERO).failures,
+            1
+        );
     }
 
     #[test]
@@ -264,6 +314,7 @@ mod tests {
         let failed = after_failure(
             row(1, 1, 0),
             &format!("\0{}", "ä".repeat(600)),
+            HOUR,
             StoredTime::ZERO,
         );
         assert_eq!(*failed.error.unwrap(), format!(" {}", "ä".repeat(511)));

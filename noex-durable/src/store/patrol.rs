@@ -17,7 +17,7 @@ use crate::backend::auxiliary_tables::{Backlog, DueMessage, MessageScan};
 use crate::backend::{BackendError, Key, NO_LEASE, StoredTime};
 use crate::jobs::{has_queue, job_function_of};
 use crate::leases::Lease;
-use crate::messages::{MessageSource, cast_name};
+use crate::messages::{FailedCounts, MessageSource, cast_name};
 use crate::scans::Scanner;
 
 const INTERVAL: Duration = Duration::from_secs(15);
@@ -78,10 +78,13 @@ pub(crate) async fn patrol(lease: &Lease, scanner: &Scanner) -> Infallible {
     };
     loop {
         patrol.check_clock();
+        let began = Instant::now();
         let _repeated_in_the_next_round = lease
             .auxiliary()
             .rewind(rewind_at(StoredTime::ceil(lease.now())))
             .await;
+        // A file has to read each row that waits for a trial.
+        let rewind_time = began.elapsed();
         lease.node.sleep_or_rest(INTERVAL).await;
         let began = Instant::now();
         if patrol.round().await.is_err() {
@@ -90,7 +93,7 @@ pub(crate) async fn patrol(lease: &Lease, scanner: &Scanner) -> Infallible {
             continue;
         }
 
-        let pause = (began.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX);
+        let pause = ((began.elapsed() + rewind_time) * PAUSE_FACTOR).min(PAUSE_MAX);
         if pause > INTERVAL {
             lease.node.sleep_or_rest(pause - INTERVAL).await;
         }
@@ -109,7 +112,9 @@ impl Patrol<'_> {
         let mut crowds = SortedMap::new();
         let lengths = mem::take(&mut self.lengths);
         let reported = mem::take(&mut self.backlogs);
-        for backlog in self.lease.auxiliary().backlog(now).await? {
+        let backlogs = self.lease.auxiliary().backlog(now).await?;
+        FailedCounts::record(&self.lease.node, &backlogs);
+        for backlog in backlogs {
             // Jobs wait for their limit, and have time limits of their own.
             if has_queue(&self.lease.node, &backlog.kind) {
                 continue;

@@ -33,6 +33,8 @@ fn rewound(row: &Message, now: StoredTime) -> Option<NextAttempt> {
     let time = match row.id.kind() {
         // Its queue parks a damaged job.
         RowKind::Job { .. } => JobRow::decode(row).ok()?.rewound(now)?,
+        // A trial is later than any back-off, and the row does not say by how much.
+        _ if row.has_trials() => return None,
         RowKind::Timer => now.max(row.since),
         RowKind::Message | RowKind::Result => now,
         RowKind::Steps

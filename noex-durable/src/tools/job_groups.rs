@@ -115,7 +115,7 @@ impl JobGroups {
 impl Criterion {
     fn of(&self, job: &Message) -> Option<String> {
         let key = match self {
-            Self::Error => return job.error.as_deref().map(error_group),
+            Self::Error => return job.cause().map(error_group),
             Self::Owner => json_of(&job.id.source().key().0),
             Self::Parameter(name) => {
                 let stored = json_of(&stored_cast_of(&job.data));

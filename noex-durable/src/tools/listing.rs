@@ -49,7 +49,7 @@ pub struct Listed {
     pub id: MessageRef,
     /// See [`WaitingMessage::since`].
     pub since: StoredTime,
-    /// The time of the next attempt after a failure.
+    /// The time of the next attempt after a failure. A parked row can have one too.
     pub retry_at: Option<StoredTime>,
     /// When a recurring timer has last rung.
     pub last_run: Option<StoredTime>,
@@ -95,7 +95,8 @@ impl Listed {
     #[must_use]
     pub fn new(receiver: &Key, row: &Message) -> Self {
         let message = WaitingMessage::new(receiver, row);
-        let is_retried = matches!(message.status, MessageStatus::RetryAt(_));
+        let is_retried = matches!(message.status, MessageStatus::RetryAt(_))
+            || row.has_trials() && !row.has_open_attempt();
         Self {
             id: message.position(),
             message,

@@ -216,8 +216,7 @@ impl MessageFilter {
             return false;
         }
         let error = message
-            .error
-            .as_deref()
+            .cause()
             .filter(|error| failures_of(message) > 0 || awaits_release(Some(error)));
         if self.is_failed_only && error.is_none() {
             return false;

@@ -232,7 +232,7 @@ impl<'a> Operator<'a> {
             return Ok(());
         }
         let mut selection = Selection::new(tables, filter).await?;
-        selection.is_owner_deleted = true;
+        selection.tell_no_owner();
         if !self.backend.is_shared() && matches!(self.means, Means::Tool { .. }) {
             selection.assume_no_servers();
         }

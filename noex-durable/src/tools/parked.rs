@@ -1,4 +1,4 @@
-//! `ParkedMessage`: a durable message or a timer that waits for an operator.
+//! `ParkedMessage`: a durable message or a timer that noex or an operator has set aside.
 
 use std::time::SystemTime;
 
@@ -18,8 +18,11 @@ use crate::store::Store;
 /// The size in bytes after which the text of a cast is cut.
 const CAST_SIZE_MAX: usize = 4 << 10;
 
-/// A durable message or timer that has been parked, which means that it is not retried until you
-/// call [`Store::retry`]. Later messages from the same sender to the same receiver wait behind it.
+/// A durable message or timer that has been parked, which means set aside as a dead letter. Later
+/// messages from the same sender to the same receiver wait behind it.
+///
+/// If the message was parked because it kept failing, noex tries it about hourly. If it was parked
+/// by an operator or after crashes, it is not retried until you call [`Store::retry`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ParkedMessage {
@@ -99,8 +102,7 @@ impl Store {
     }
 
     /// Removes a parked message, so that later messages from its sender are handled. The sender is
-    /// not notified. However, if the message is a job with `give_up_after`, the job's owner
-    /// receives `GaveUp`.
+    /// not notified. However, if the message is a job, its `then` handler receives `GaveUp`.
     ///
     /// Returns `false`, and changes nothing, if the message is no longer parked.
     ///
@@ -134,7 +136,7 @@ impl ParkedMessage {
             },
             source: MessageSource::of(&message.id),
             failures: failures_of(message),
-            error: message.error.as_deref().unwrap_or_default().into(),
+            error: message.cause().unwrap_or_default().into(),
             since: message
                 .since
                 .to_system_time()

@@ -20,7 +20,9 @@ use super::picked::{Identity, Picked};
 use crate::backend::auxiliary::Message;
 use crate::backend::auxiliary_tables::{AuxiliaryTables, MessageList, PARK_DELAY, RowVerdict};
 use crate::backend::{Key, MessageRef, Stage, StoreError, StoredTime};
-use crate::jobs::{JobRow, is_discarded, job_function_of, remove_series, verdict_to_discard};
+use crate::jobs::{
+    JobRow, is_discarded, job_function_of, may_have_series, remove_series, verdict_to_discard,
+};
 
 /// How often a message is parked at most. A commit can lock its row, or replace it with a failure or
 /// with the next timer.
@@ -45,8 +47,8 @@ pub struct Selection<'a> {
     picked: Picked,
     /// Whether it has left jobs to their queues. A later round must not remove these.
     has_given_up: bool,
-    /// Whether the owner of the jobs is being deleted, and so needs no result.
-    pub(super) is_owner_deleted: bool,
+    /// Whether the owners of discarded jobs get a result.
+    tells_owners: bool,
 }
 
 /// A position in a [`Selection`]. It only advances, so no message is returned twice.
@@ -69,6 +71,8 @@ pub struct Tally {
     pub count: u64,
     /// How many of them are parked.
     pub parked: u64,
+    /// How many of them are jobs whose owner a discard tells.
+    pub owners: u64,
     /// The highest number that one of them has, or the time at which the last job was started.
     pub newest: u64,
     /// The lowest [`safe_until`](crate::JobInfo::safe_until) of the parked jobs, in milliseconds since
@@ -109,13 +113,18 @@ impl<'a> Selection<'a> {
             park_delay: PARK_DELAY,
             picked: Picked::default(),
             has_given_up: false,
-            is_owner_deleted: false,
+            tells_owners: true,
         })
     }
 
     /// Declares that no server can use the store, so that nothing has to wait for one.
     pub const fn assume_no_servers(&mut self) {
         self.park_delay = Duration::ZERO;
+    }
+
+    /// Makes a discard remove jobs without a result for their owners.
+    pub const fn tell_no_owner(&mut self) {
+        self.tells_owners = false;
     }
 
     /// Parks the messages, and returns how many of them are parked in the end.
@@ -151,6 +160,7 @@ impl<'a> Selection<'a> {
         let mut count = 0;
         let mut pages = self.pages(None);
         while let Some(page) = pages.next().await? {
+            // A row with trials is no longer delayed after the first verdict, so it counts once.
             for verdict in [RowVerdict::Retry, RowVerdict::Hasten] {
                 let rows = page.iter().filter(|(_, row)| verdict.applies_to(row));
                 let rows = Vec::from_iter(rows.map(|(to, row)| (to.clone(), row.id.clone())));
@@ -167,17 +177,20 @@ impl<'a> Selection<'a> {
     /// # Errors
     /// As for [`park`](Self::park). Some of the messages may have been removed, and others parked.
     pub async fn discard(mut self) -> Result<u64, StoreError> {
-        if self.filter.is_parked_only {
-            return Ok(self.apply(RowVerdict::Discard).await?.changed);
+        let needs_parking = !self.filter.is_parked_only;
+        if needs_parking {
+            self.leave_out_later_messages().await?;
         }
-        self.leave_out_later_messages().await?;
+        // Even a parked job can escape a pass, because its trial gives it another row.
         let mut removed = 0;
         for round in 1..=ROUNDS_MAX {
             if round == ROUNDS_MAX {
                 // A timer that keeps setting itself again would escape during each wait.
                 self.park_delay = Duration::ZERO;
             }
-            self.park_and_wait().await?;
+            if needs_parking {
+                self.park_and_wait().await?;
+            }
             let pass = self.apply(RowVerdict::Discard).await?;
             removed += pass.changed;
             if pass.changed == pass.found {
@@ -275,14 +288,16 @@ impl<'a> Selection<'a> {
                     continue;
                 }
                 let is_removed = verdict == RowVerdict::Discard;
-                let needs_queue = is_removed && verdict_to_discard(&message) == RowVerdict::GiveUp;
-                if is_removed && is_discarded(&message) || needs_queue && self.is_owner_deleted {
+                let needs_queue = is_removed
+                    && self.tells_owners
+                    && verdict_to_discard(&message) == RowVerdict::GiveUp;
+                if is_removed && !needs_queue && may_have_series(&message) {
                     remove_series(self.tables, &receiver, &message.id).await?;
                 }
                 if self.filter.excludes_parked() {
                     picked.push(Identity::of(&receiver, &message.id));
                 }
-                if needs_queue && !self.is_owner_deleted {
+                if needs_queue {
                     given_up.push((receiver, message.id));
                 } else if verdict != RowVerdict::Park || !message.due.is_parked() {
                     pass.has_found_jobs |= message.id.is_job();
@@ -381,9 +396,10 @@ impl SelectedPages<'_> {
         while let Some(page) = self.next().await? {
             for (_, row) in &page {
                 tally.count += 1;
-                tally.parked += u64::from(row.due.is_parked());
+                tally.parked += u64::from(row.is_parked());
+                tally.owners += u64::from(verdict_to_discard(row) == RowVerdict::GiveUp);
                 tally.newest = tally.newest.max(row.order());
-                if row.due.is_parked()
+                if row.is_parked()
                     && let Ok(job) = JobRow::decode(row)
                     && let Some(time) = job.safe_until()
                 {

@@ -58,8 +58,8 @@ pub enum MessageStatus {
     /// [`since`](WaitingMessage::since) if an operator skipped the backoff, or if the message is
     /// only waiting for its turn under a per-key limit or rate.
     RetryAt(SystemTime),
-    /// The message is not handled until an operator retries it. If a parked message has no
-    /// failures, an operator parked it manually.
+    /// The message is [set aside](ParkedMessage) as a dead letter. It keeps this status while noex
+    /// tries it about hourly. If a parked message has no failures, an operator parked it manually.
     Parked,
     /// The message is a job, and an attempt has started. If the job's node crashes, the status
     /// stays `Running` until another node takes over the job.
@@ -68,7 +68,7 @@ pub enum MessageStatus {
 
 impl MessageStatus {
     pub(super) fn of(row: &Message) -> Self {
-        if row.due.is_parked() {
+        if row.is_parked() {
             Self::Parked
         } else if row.id.job_state(row.due) == Some(JobState::Running) {
             Self::Running
@@ -150,7 +150,7 @@ impl Store {
 
     /// Parks the messages and timers that `filter` selects, and aborts their running handlers.
     /// Later messages from the same senders wait until the parked messages are retried or
-    /// discarded.
+    /// discarded. For messages that are already parked, this ends the hourly attempts.
     ///
     /// This method waits a few seconds for the receivers, and then returns how many of the selected
     /// messages are parked. Messages that were handled in the meantime are not counted.
@@ -190,7 +190,7 @@ impl Store {
     }
 
     /// Removes the messages and timers that `filter` selects, and aborts their running handlers.
-    /// Their senders are not notified. However, if a job with `give_up_after` is removed, its owner
+    /// Their senders are not notified. However, if a job is removed, its `then` handler
     /// receives `GaveUp`. Messages that are not parked yet are [parked](Self::park_messages) first,
     /// which takes a few seconds.
     ///
@@ -206,6 +206,21 @@ impl Store {
     /// [retry](Self::retry_messages) them.
     pub async fn discard_messages(&self, filter: &MessageFilter) -> Result<u64, StoreError> {
         self.select(filter).await?.discard().await
+    }
+
+    /// Like [`discard_messages`](Self::discard_messages), but no `then` handler runs for the
+    /// removed jobs. Use this method if the owners must not react, for example because the jobs
+    /// had already finished before the store was restored from a backup.
+    ///
+    /// # Errors
+    /// Fails with the same errors as [`discard_messages`](Self::discard_messages).
+    pub async fn discard_messages_silently(
+        &self,
+        filter: &MessageFilter,
+    ) -> Result<u64, StoreError> {
+        let mut selection = self.select(filter).await?;
+        selection.tell_no_owner();
+        selection.discard().await
     }
 
     async fn select(&self, filter: &MessageFilter) -> Result<Selection<'_>, StoreError> {
@@ -229,7 +244,7 @@ impl WaitingMessage {
             every: described.every,
             last_run: last_run_in(&message.data).and_then(StoredTime::to_system_time),
             failures: described.failures,
-            error: message.error.as_deref().map(Into::into),
+            error: message.cause().map(Into::into),
             job: JobInfo::of(message),
             id: described.id,
         }

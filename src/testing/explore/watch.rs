@@ -171,8 +171,8 @@ impl<'a> Watch<'a> {
             return false;
         }
         for Work { server, row, .. } in work {
-            if let Some(row) = row.as_ref().filter(|row| row.due.is_parked()) {
-                let error = row.error.as_deref().unwrap_or("an operator has parked it");
+            if let Some(row) = row.as_ref().filter(|row| row.is_parked()) {
+                let error = row.cause().unwrap_or("an operator has parked it");
                 let what = describe(server, Some(row));
                 (self.director).fail("parked", format!("{what} is parked: {error}"));
             }
@@ -219,7 +219,7 @@ impl<'a> Watch<'a> {
         for work in work {
             let row = work.row.as_ref();
             let lane = row.map(|row| (&work.server, row.id.lane()));
-            if work.is_delayed || row.is_some_and(|row| row.due.is_parked()) {
+            if work.is_delayed || row.is_some_and(|row| row.is_parked()) {
                 delayed_lane.clone_from(&lane);
             }
             let is_excused = lane.is_some() && lane == delayed_lane;

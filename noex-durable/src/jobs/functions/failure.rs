@@ -138,9 +138,9 @@ pub enum JobError {
     /// `abortable`, this means that the job never started.
     #[error("the job was cancelled")]
     Cancelled,
-    /// The job ran out of `attempts`, or it can't continue and its function has the `give_up_after`
-    /// option. The string describes the cause, which is usually the last failure. The job's last
-    /// step may have taken effect.
+    /// The job ran out of `attempts`, an operator discarded it, or it can't continue and its
+    /// function has the `give_up_after` option. The string describes the cause, which is usually
+    /// the last failure. The job's last step may have taken effect.
     #[error("the job has given up: {0}")]
     GaveUp(String),
 }

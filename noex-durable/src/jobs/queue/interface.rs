@@ -32,6 +32,8 @@ pub(crate) enum Input {
         changed: Option<Controls>,
         is_suspended: bool,
     },
+    /// This many jobs of the function have failed or are parked.
+    FailedCount(u64),
     /// An attempt has read the series of its job.
     Series(JobId, ReadSteps),
     /// The work of this step began at this time.

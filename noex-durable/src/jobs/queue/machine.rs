@@ -40,6 +40,8 @@ pub(crate) struct Queue {
     residents: Residents,
     commit: NextCommit,
     chores: Chores,
+    /// See [`Input::FailedCount`].
+    failed_count: u64,
     /// Whether the store may have requests to cancel that the last page has not.
     may_miss_requests: bool,
     is_stopping: bool,
@@ -111,6 +113,7 @@ impl Queue {
             running: SortedMap::new(),
             residents: Residents::default(),
             commit: NextCommit::default(),
+            failed_count: 0,
             may_miss_requests: false,
             is_stopping: false,
             is_busy: false,
@@ -139,6 +142,7 @@ impl Queue {
                     self.order.handle_notice(OrderNotice::Controls(&controls));
                 }
             }
+            Input::FailedCount(count) => self.failed_count = count,
             Input::Series(id, read) => {
                 if let Some(running) = self.running.get_mut(&id) {
                     running.handle_read(read, &self.setup.options);
@@ -628,10 +632,7 @@ impl Queue {
         let job = row.without_arguments();
         let old = row.row_id.clone();
         self.commit.steps_of(&old).push(purge_all(job.id, now));
-        let effect = match self.setup.options.give_up_after {
-            Some(_) => Effect::abandon(job, JobError::GaveUp(DISCARDED.into())),
-            None => Effect::Remove,
-        };
+        let effect = Effect::abandon(job, JobError::GaveUp(DISCARDED.into()));
         self.commit.change(old, effect);
     }
 
@@ -905,9 +906,13 @@ impl Queue {
             }
             Outcome::Failed(failure) => {
                 let job = running.pause(now, writes);
-                let setback = job.failed(&failure, &self.setup.options, now);
-                self.commit
-                    .set_back(old.clone(), setback, Reason::Failure, now);
+                let was_trial = job.has_trials;
+                let setback = job.failed(&failure, &self.setup.options, self.failed_count, now);
+                let reason = match &setback {
+                    Setback::Kept(job) if was_trial && job.has_trials => Reason::Trial,
+                    Setback::Kept(_) | Setback::GaveUp(_) => Reason::Failure,
+                };
+                self.commit.set_back(old.clone(), setback, reason, now);
                 if let Some(Effect::Abandon {
                     has_just_failed, ..
                 }) = self.commit.effects.get_mut(&old)

@@ -182,6 +182,7 @@ fn describe(change: &Change) -> String {
         Effect::Keep { job, reason } => match reason {
             Reason::Failure => name("fail", job.id),
             Reason::Crash => name("crash", job.id),
+            Reason::Trial => name("trial", job.id),
             Reason::None => name("keep", job.id),
         },
         Effect::Refuse(id) => name("refuse", *id),

@@ -125,6 +125,10 @@ fn report_change(node: &LocalNode, queue: &Key, change: &Change) {
         Effect::Keep { job, reason } if *reason != Reason::None => {
             let what = if job.due.is_parked() {
                 What::Parked
+            } else if *reason == Reason::Trial {
+                What::TrialFailed
+            } else if job.has_trials {
+                What::ParkedWithTrials
             } else if awaits_release(job.error.as_deref()) {
                 if job.data.undecoded > 1 {
                     return;
@@ -194,6 +198,17 @@ fn report_change(node: &LocalNode, queue: &Key, change: &Change) {
             baggage,
             "job failed for the last time: giving up; its steps are not undone"
         ),
+        What::ParkedWithTrials => report!(
+            error, node, EventKind::JobParked, kind, %job, %owner, reason, trace_id,
+            baggage,
+            "job parked: its owner gets no result yet; it is tried about hourly for nearly a day; \
+             fix the cause, or discard it"
+        ),
+        What::TrialFailed => report!(
+            warn, node, EventKind::JobFailed, kind, %job, %owner, reason, trace_id,
+            baggage,
+            "parked job failed again: it stays parked, and is tried about hourly"
+        ),
         What::Parked => report!(
             error, node, EventKind::JobParked, kind, %job, %owner, reason, trace_id,
             baggage,
@@ -208,5 +223,7 @@ enum What {
     Undecodable,
     AwaitsRelease,
     GaveUp,
+    ParkedWithTrials,
+    TrialFailed,
     Parked,
 }

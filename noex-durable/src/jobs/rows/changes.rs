@@ -54,6 +54,8 @@ pub(crate) enum Effect {
 pub(crate) enum Reason {
     Failure,
     Crash,
+    /// A parked job has failed again, and has another trial. That says nothing about its function.
+    Trial,
     /// Nothing has gone wrong, or an operator has parked the job. Nothing is reported.
     None,
 }

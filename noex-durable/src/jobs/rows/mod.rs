@@ -20,7 +20,7 @@ mod changes;
 mod next_commit;
 
 pub(crate) use cancellation::request_to_cancel;
-pub(crate) use row::{JobRow, is_discarded, verdict_to_discard};
+pub(crate) use row::{JobRow, is_discarded, may_have_series, verdict_to_discard};
 pub(crate) use start_order::StartOrder;
 pub(crate) use step_reads::{read_steps, remove_series, with_first_steps};
 pub(crate) use trail::Span;

@@ -14,7 +14,7 @@ use super::stored_job::StoredJob;
 use super::trail::{End, Trail};
 use crate::backend::auxiliary::{Message, MessageId, NextAttempt};
 use crate::backend::auxiliary_tables::RowVerdict;
-use crate::backend::{Key, RowKind, RowLane, Stage, StoredTime};
+use crate::backend::{Key, RowKind, RowLane, Stage, StoredTime, with_trial_mark};
 use crate::messages::Stamp;
 
 /// Steps are only in the row of their job while they have this size together with the arguments.
@@ -34,6 +34,8 @@ pub(crate) struct JobRow {
     /// The attempts since the last new step, with the running one and those that don't count.
     pub(crate) failures: u32,
     pub(crate) error: Option<Arc<str>>,
+    /// See [`Message::has_trials`].
+    pub(crate) has_trials: bool,
     pub(crate) data: JobData,
 }
 
@@ -75,7 +77,7 @@ pub(crate) struct JobData {
     /// The hash of the key of `per` under which it was enqueued, or its last attempt has begun.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) key: Option<Bytes>,
-    /// Whether its function has `give_up_after`. The tools have no other way to know that.
+    /// Whether its function has `give_up_after`. The tools of release 0.1.9 only tell the owner then.
     #[serde(default, skip_serializing_if = "is_default")]
     gives_up: bool,
     #[serde(default, skip_serializing_if = "Trail::is_plain")]
@@ -108,6 +110,7 @@ impl JobRow {
             since: now,
             failures: 0,
             error: None,
+            has_trials: false,
             data: JobData {
                 stored,
                 gives_up: options.give_up_after.is_some(),
@@ -124,12 +127,16 @@ impl JobRow {
     }
 
     pub(crate) fn encode(&self) -> Message {
+        let error = match &self.error {
+            Some(cause) if self.has_trials => Some(with_trial_mark(cause)),
+            error => error.clone(),
+        };
         Message {
             id: self.row_id(),
             due: self.due,
             since: self.since,
             failures: self.failures,
-            error: self.error.clone(),
+            error,
             data: encode_value(&self.data).expect("plain data can be encoded"),
         }
     }
@@ -177,6 +184,7 @@ impl JobRow {
     /// Records that the running attempt has a new step.
     pub(crate) const fn advance(&mut self, now: StoredTime) {
         self.failures = 1;
+        self.has_trials = false;
         self.data.forget_failures();
         self.data.advanced = Some(now);
     }
@@ -198,12 +206,18 @@ impl Default for StoredSteps {
     }
 }
 
-/// Returns the verdict that discards `row`. A tool can neither tell an owner, nor remove a series.
+/// Returns the verdict that discards `row`. Only its queue can tell the owner of a job.
 pub(crate) fn verdict_to_discard(row: &Message) -> RowVerdict {
-    match JobRow::decode(row) {
-        Ok(job) if job.data.gives_up || job.series().is_some() => RowVerdict::GiveUp,
-        Ok(_) | Err(_) => RowVerdict::Discard,
+    if row.id.is_job() && !is_discarded(row) {
+        RowVerdict::GiveUp
+    } else {
+        RowVerdict::Discard
     }
+}
+
+/// Returns `true` if rows with steps may belong to `row`.
+pub(crate) fn may_have_series(row: &Message) -> bool {
+    row.id.is_job() && !JobRow::decode(row).is_ok_and(|job| job.series().is_none())
 }
 
 /// Returns `true` for what [`RowVerdict::GiveUp`] leaves of a job.

@@ -83,6 +83,7 @@ fn attempt(job: JobRow, failure: impl Into<Failure>, attempts: Option<u32>) -> S
             attempts,
             ..OPTIONS
         },
+        0,
         StoredTime::from_millis(1_000),
     )
 }
@@ -127,7 +128,31 @@ fn the_delay_doubles_with_jitter_and_the_twentieth_failure_parks() {
         let delay = job.due.to_stored() - 1_000;
         assert!((longest * 3 / 4..=longest).contains(&delay), "{job:?}");
     }
-    assert!(kept(attempt(job, "down", None)).due.is_parked());
+    let parked = kept(attempt(job, "down", None));
+    assert!(parked.encode().has_trials());
+    assert!(parked.begun_at(HOUR).encode().has_trials());
+}
+
+#[test]
+fn the_trials_of_a_job_are_further_apart_among_many_and_end_within_its_limit() {
+    let trials = |failed_count| {
+        let mut job = JobRow {
+            failures: 19,
+            ..job(1)
+        };
+        let mut count = 0;
+        while !job.due.is_parked() {
+            let now = job.due.to_stored();
+            assert!(now < 23 * HOUR);
+            let begun = job.begun_at(now);
+            job = kept(begun.failed(&"down".into(), &OPTIONS, failed_count, at(now)));
+            count += 1;
+        }
+        assert_eq!(job.encode().error.as_deref(), Some("down"));
+        count
+    };
+    assert!((20..27).contains(&trials(0)));
+    assert!((2..10).contains(&trials(1_000_000)));
 }
 
 #[test]
@@ -196,14 +221,16 @@ fn chosen_delays_park_after_an_hour_and_do_not_advance_the_doubling() {
     let job = kept(attempt(job, "down", None));
     assert!((1_750..=2_000).contains(&job.due.to_stored()), "{job:?}");
     let later = job.begun_at(1_000 + HOUR);
-    let job = kept(later.failed(&busy, &OPTIONS, at(1_000 + HOUR)));
-    assert!(job.due.is_parked());
+    let job = kept(later.failed(&busy, &OPTIONS, 0, at(1_000 + HOUR)));
+    assert!(job.has_trials);
 }
 
 #[test]
 fn with_a_deadline_nothing_parks_a_job() {
     let unstorable = Failure::unstorable("its value", "too large");
-    let setback = job(1).begun_at(200).failed(&unstorable, &PATIENT, at(200));
+    let setback = job(1)
+        .begun_at(200)
+        .failed(&unstorable, &PATIENT, 0, at(200));
     assert!(matches!(setback, Setback::GaveUp(_)));
 
     let suspect = (0..4).fold(job(1), |job, _| job.begun_at(200).after_crash());
@@ -215,7 +242,13 @@ fn with_a_deadline_nothing_parks_a_job() {
 fn the_deadline_ends_a_wait_unless_the_last_attempt_did_not_count() {
     let deadline = 101 + 30 * HOUR;
     let begun = job(1).begun_at(deadline - 1);
-    let fail = |failure| kept(begun.clone().failed(&failure, &PATIENT, at(deadline - 1)));
+    let fail = |failure| {
+        kept(
+            begun
+                .clone()
+                .failed(&failure, &PATIENT, 0, at(deadline - 1)),
+        )
+    };
     let has_expired = |job: JobRow| job.has_expired(&PATIENT, at(0), at(deadline));
 
     assert!(!job(1).has_expired(&PATIENT, at(0), at(deadline - 1)));
@@ -235,7 +268,7 @@ fn a_back_off_leaves_time_for_a_last_attempt() {
     let deadline = 101 + 30 * HOUR;
     let mut job = job(1).begun_at(deadline - 60_000);
     job.failures = 15;
-    let job = kept(job.failed(&"down".into(), &PATIENT, at(deadline - 60_000)));
+    let job = kept(job.failed(&"down".into(), &PATIENT, 0, at(deadline - 60_000)));
     assert!((1_000..=2_000).contains(&(deadline - job.due.to_stored())));
 }
 

@@ -11,7 +11,7 @@ use super::trail::End;
 use crate::backend::auxiliary::NextAttempt;
 use crate::backend::{Stage, StoredTime, ceil_millis};
 use crate::jobs::functions::{Failure, Next};
-use crate::messages::{BACKOFF_MAX, FAILURES_MAX, backoff, stored_cause};
+use crate::messages::{BACKOFF_MAX, FAILURES_MAX, backoff, stored_cause, trial_delay};
 
 /// The receipts of calls with an id are kept for an hour more.
 const STANDSTILL_MAX: Duration = Duration::from_hours(23);
@@ -155,7 +155,9 @@ impl JobRow {
         self.again_at(NextAttempt::at(now + delay))
     }
 
+    /// Returns the job that waits for an operator.
     pub(crate) fn parked(mut self, cause: &str) -> Self {
+        self.has_trials = false;
         self.error = Some(stored_cause(cause));
         self.failures = self.failures.max(1);
         self.again_at(NextAttempt::PARKED)
@@ -193,12 +195,15 @@ impl JobRow {
         Setback::Kept(self.again_at(NextAttempt::at(since)))
     }
 
+    /// Handles a failed attempt. Its function has `failed_count` failed or parked jobs.
     pub(crate) fn failed(
         mut self,
         failure: &Failure,
         options: &JobOptions,
+        failed_count: u64,
         now: StoredTime,
     ) -> Setback {
+        self.has_trials = false;
         let cause = stored_cause(&failure.cause);
         self.end_attempt(End::Failed(&cause), now);
         self.error = Some(cause);
@@ -227,7 +232,16 @@ impl JobRow {
         let has_own_end = options.attempts.is_some() || options.give_up_after.is_some();
         let has_waited = doublings >= FAILURES_MAX || now >= first_delayed + PATIENCE;
         if !has_own_end && failures >= FAILURES_MAX && has_waited {
-            return Setback::Kept(self.parked(&failure.cause));
+            let delay = trial_delay(failed_count, |max| self.jitter(max))
+                .max(chosen_delay.unwrap_or_default().min(DELAY_MAX));
+            // A trial that starts a little late must not find that the job has stood still.
+            let latest = now + delay + BACKOFF_MAX;
+            if self.safe_until().is_none_or(|limit| latest > limit) {
+                return Setback::Kept(self.parked(&failure.cause));
+            }
+            self.has_trials = true;
+            self.data.delay = Some(ceil_millis(delay));
+            return Setback::Kept(self.again_at(NextAttempt::at(now + delay)));
         }
 
         let mut delay = match chosen_delay {

@@ -85,6 +85,7 @@ impl StoredJob {
     }
 
     fn with_data(&self, data: JobData) -> JobRow {
+        let row = Message::from(self.clone());
         JobRow {
             id: self.id,
             owner: self.row_id.owner(),
@@ -92,7 +93,8 @@ impl StoredJob {
             due: self.due,
             since: self.since,
             failures: self.failures,
-            error: self.error.clone(),
+            error: row.cause().map(Into::into),
+            has_trials: row.has_trials(),
             data,
         }
     }

@@ -29,6 +29,7 @@ use crate::jobs::queue::{Answer, Input, Output, Queue, Request, Setup};
 use crate::jobs::reports::{report_interrupted, report_stuck};
 use crate::jobs::rows::{Effect, Isolation, JobRow, Page, PagePart};
 use crate::leases::TaskClaim;
+use crate::messages::FailedCounts;
 use crate::messages::{Company, Permit, Quarantine};
 
 /// How often the rows of running attempts are looked up. A shorter attempt costs no request.
@@ -435,6 +436,8 @@ impl Shell {
             changed,
             is_suspended,
         });
+        let failed_count = FailedCounts::of(&self.rows.lease().node, &self.rows.key().kind);
+        self.tell(Input::FailedCount(failed_count));
         Ok(())
     }
 

@@ -19,6 +19,7 @@ use crate::backend::{
 };
 use crate::conflicts::Conflicts;
 use crate::jobs::functions::{Controls, Declared, QueueAddress, Setting, job_kind};
+use crate::jobs::queue::DISCARDED;
 use crate::jobs::reports::{
     Activity, Summary, report_changes, report_one_node, report_other_keys, report_unfit_key,
 };
@@ -455,6 +456,7 @@ impl QueueRows {
         for (old, (job, reason)) in kept {
             if found.get(&old).is_some_and(|due| due.is_parked()) {
                 job.due = NextAttempt::PARKED;
+                job.has_trials = false;
                 job.failures = job.failures.max(1);
                 // A tool that is about to discard an interrupted job must find it in the same row.
                 if *reason == Reason::None {
@@ -515,7 +517,12 @@ impl QueueRows {
                 let arguments = &job.data.stored;
                 let mut cast = (self.function.encode_error)(job.id, error.clone(), arguments)?;
                 // An owner that cancels its job and deletes itself has lost nothing to report.
-                if *error == JobError::Cancelled {
+                // A discarded job has lost its stamp, so it would create a deleted owner again.
+                let needs_owner = match error {
+                    JobError::Cancelled => true,
+                    JobError::GaveUp(cause) => cause == DISCARDED,
+                };
+                if needs_owner {
                     cast = encode_if_exists(cast).expect("an id and an error are small");
                 }
                 Some(self.result(job, cast))

@@ -11,7 +11,7 @@ use super::state::Post;
 use crate::backend::auxiliary::{AuxiliaryRows, Message};
 use crate::backend::{Commit, Key, Row, StoredTime};
 use crate::leases::OpenKey;
-use crate::messages::{MessageSource, after_failure, cast_name, slot_of};
+use crate::messages::{FailedCounts, MessageSource, after_failure, cast_name, slot_of};
 use crate::records::Remains;
 
 /// The cause of a failure if the server had no chance to name one.
@@ -98,10 +98,16 @@ impl Aftermath {
 
         let cause = self.remains.cause.as_deref().unwrap_or(INTERRUPTED);
         let now = StoredTime::ceil(lease.now());
-        let failed = failed.into_iter().map(|row| after_failure(row, cause, now));
-        let failed = Vec::from_iter(failed);
         let mut own = BTreeMap::new();
-        for message in failed.iter().chain(&self.counted) {
+        let mut reports = Vec::new();
+        for message in failed {
+            let was_parked = message.has_trials();
+            let trial_delay = FailedCounts::delay_of(&lease.node, key, &message);
+            let message = after_failure(message, cause, trial_delay, now);
+            own.insert(message.id.clone(), Some(message.clone()));
+            reports.push((message, was_parked));
+        }
+        if let Some(message) = &self.counted {
             own.insert(message.id.clone(), Some(message.clone()));
         }
         let auxiliary = Some(Arc::new(AuxiliaryRows {
@@ -119,24 +125,37 @@ impl Aftermath {
             return false;
         }
 
-        for row in &failed {
-            report_failure(&lease.node, key, row);
+        for (row, was_parked) in reports {
+            report_failure(&lease.node, key, &row, was_parked);
         }
         true
     }
 }
 
-/// Reports a `row` that has just failed.
-pub(super) fn report_failure(node: &LocalNode, receiver: &Key, row: &Message) {
+/// Reports a `row` that has just failed. If it `was_parked`, the attempt was a trial.
+pub(super) fn report_failure(node: &LocalNode, receiver: &Key, row: &Message, was_parked: bool) {
     let Key { kind, key } = receiver;
     let from = MessageSource::of(&row.id);
     let cast = cast_name(&row.data);
     let failures = row.failures;
-    let reason = row.error.as_deref().unwrap_or_default();
+    let reason = row.cause().unwrap_or_default();
     let trace = trace_of(&row.data).unwrap_or_default();
     let trace_id = trace.trace_id();
     let baggage = trace.baggage_text();
-    if row.due.is_parked() {
+    if row.has_trials() && was_parked {
+        report!(
+            warn, node, EventKind::MessageFailed, %kind, ?key, %from, cast, failures,
+            reason, trace_id, baggage,
+            "parked message failed again: it stays parked, and is tried about hourly"
+        );
+    } else if row.has_trials() {
+        report!(
+            error, node, EventKind::MessageParked, %kind, ?key, %from, cast, failures,
+            reason, trace_id, baggage,
+            "durable message parked: it has failed too often, and later messages of its sender \
+             wait; it is tried about hourly; fix the cause, or discard it"
+        );
+    } else if row.due.is_parked() {
         report!(
             error, node, EventKind::MessageParked, %kind, ?key, %from, cast, failures,
             reason, trace_id, baggage,

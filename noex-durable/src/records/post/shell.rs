@@ -17,8 +17,8 @@ use crate::backend::message_page::LaneRead;
 use crate::backend::{Key, RowLane, StoredTime, Version, timer_id};
 use crate::jobs::report_dropped_result;
 use crate::messages::{
-    MessageSource, Output, Task, after_crashes, after_failure, before_attempt, next_run,
-    receiver_of, slot_of,
+    FailedCounts, MessageSource, Output, Task, after_crashes, after_failure, before_attempt,
+    next_run, receiver_of, slot_of,
 };
 use crate::records::Record;
 use crate::records::birth::is_for_predecessor;
@@ -110,7 +110,7 @@ impl PostShell<'_> {
                 return Prompted::Nothing;
             }
             Some(Task::Park(row)) => {
-                self.fail(after_crashes(row));
+                self.fail(after_crashes(row), false);
                 return Prompted::Nothing;
             }
             None => return Prompted::Nothing,
@@ -141,7 +141,9 @@ impl PostShell<'_> {
                     let what = format!("durable messages for {}", record.key().kind);
                     MessageSource::of(&row.id).note_undecodable(record.node(), what, row.since);
                 }
-                self.fail(after_failure(row, &cause, now));
+                let was_parked = row.has_trials();
+                let trial_delay = FailedCounts::delay_of(record.node(), record.key(), &row);
+                self.fail(after_failure(row, &cause, trial_delay, now), was_parked);
                 return Prompted::Nothing;
             }
         };
@@ -320,9 +322,9 @@ impl PostShell<'_> {
     }
 
     /// Reports and stores a `row` that has failed before its handler has run.
-    fn fail(self, row: Message) {
+    fn fail(self, row: Message, was_parked: bool) {
         let Self(record) = self;
-        report_failure(record.node(), record.key(), &row);
+        report_failure(record.node(), record.key(), &row, was_parked);
         self.change_stored(row.id.clone(), Some(row));
     }
 

@@ -46,6 +46,7 @@ pub(super) enum Change {
     Retry,
     RetryNow,
     Discard,
+    DiscardSilently,
 }
 
 /// Returns the filter for a change, which must name one message or follow a count.
@@ -78,6 +79,9 @@ pub(super) async fn count(store: Store, conditions: Conditions) -> Result<Value,
     let tally = pages.count().await?;
     let next = pages.rest();
     let mut answer = json!({ "count": tally.count, "parked": tally.parked, "up_to": tally.newest, "next": next });
+    if tally.owners > 0 {
+        answer["owners"] = tally.owners.into();
+    }
     if let Some(time) = tally.safe_until {
         answer["safe_until"] = time.as_millis().into();
     }
@@ -147,5 +151,6 @@ pub(super) async fn change(
         Change::Retry => store.retry_messages(&filter).await,
         Change::RetryNow => store.retry_messages_now(&filter).await,
         Change::Discard => store.discard_messages(&filter).await,
+        Change::DiscardSilently => store.discard_messages_silently(&filter).await,
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use noex_durable::backend::StoredTime;
-use noex_durable::backend::auxiliary::NextAttempt;
+use noex_durable::backend::auxiliary::{Message, NextAttempt};
 use noex_durable::backend::auxiliary_tables::Backlog;
 use redb::Error;
 
@@ -93,8 +93,17 @@ impl BacklogCount {
             let failures = value.number();
             if due.is_due_by(self.now) || failures > 0 {
                 let mut name = row.name.parse();
-                let backlog = self.backlog_of(&name.server().kind);
-                backlog.add(&name.message_id(), due, since, failures > 0);
+                let server = name.server();
+                let id = name.message_id();
+                let backlog = self.backlog_of(&server.kind);
+                if Message::may_have_trials(due, failures)
+                    && let Some(row) = view.get(Section::Messages.of_message(&server, &id))?
+                    && row.message().1.has_trials()
+                {
+                    backlog.parked += 1;
+                } else {
+                    backlog.add(&id, due, since, failures > 0);
+                }
             }
         }
         Ok(None)

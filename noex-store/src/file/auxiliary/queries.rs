@@ -190,11 +190,16 @@ impl AuxiliaryView {
                 let next = Some(row.name);
                 return Ok(Found { rows, next });
             }
-            if row.fields().due().is_parked() {
+            let mut value = row.fields();
+            let due = value.due();
+            let _since = value.time();
+            if due.is_parked() || Message::may_have_trials(due, value.number()) {
                 let mut name = row.name.parse();
                 let (to, message) = self.indexed(&name.server(), &name.message_id())?;
                 bytes += message.data.len();
-                rows.push((to, message));
+                if message.is_parked() {
+                    rows.push((to, message));
+                }
             }
         }
         Ok(Found { rows, next: None })

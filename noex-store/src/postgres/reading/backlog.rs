@@ -15,6 +15,7 @@ use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
 use super::auxiliary_client::{AuxiliaryClient, IfDenied, signed};
+use crate::postgres::statements::auxiliary_sql::is_parked;
 use crate::postgres::statements::columns::{column, number, optional_number};
 use crate::postgres::statements::progress;
 use crate::postgres::statements::session::{Parameters, Session};
@@ -48,7 +49,9 @@ static SUMS: Statement<'_> = Statement {
         ),
         ", failed_rows AS ",
         stretch!(
-            "SELECT kind, key, lane, number, due, since FROM {schema}.noex_message
+            "SELECT kind, key, lane, number, due, since, ",
+            is_parked!(),
+            " is_parked FROM {schema}.noex_message
             WHERE failures > 0 AND $7 IS NOT NULL AND (kind, key, lane, number) > ($7, $8, $9, $10)
             ORDER BY kind, key, lane, number"
         ),
@@ -61,9 +64,7 @@ static SUMS: Statement<'_> = Statement {
         WHERE failures = 0 AND (slot, kind, due, key, number) NOT IN (TABLE next_due)
             AND (kind, key) NOT IN (SELECT * FROM unnest($11, $12))
         UNION ALL
-        SELECT kind, since, true, due = ",
-        stored!(due_parked),
-        ", due = ",
+        SELECT kind, since, true, is_parked, NOT is_parked AND due = ",
         stored!(due_running),
         " AND substr(lane, 1, 2) = decode('",
         stored!(hex_running_lanes),

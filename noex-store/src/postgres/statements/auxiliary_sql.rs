@@ -26,6 +26,23 @@ macro_rules! is_ready {
     };
 }
 
+/// The condition that a message [is parked](noex_durable::backend::auxiliary::Message::is_parked).
+macro_rules! is_parked {
+    () => {
+        concat!(
+            "(due = ",
+            stored!(due_parked),
+            " OR failures >= ",
+            stored!(failures_max),
+            " AND (position('",
+            stored!(trial_mark),
+            "'::bytea IN error) = 1) IS TRUE)"
+        )
+    };
+}
+
+pub(crate) use is_parked;
+
 /// The table `lanes`, with the lanes of the server `wanted` that follow `$after`. A lane `is_free` if
 /// its first message is tried at once, and the table ends with the 256th of these. It takes one
 /// step for each lane, however long that is. After `$steps` steps, it ends with a row that `is_stop`.
@@ -421,13 +438,12 @@ macro_rules! list {
 }
 
 pub(crate) static LIST: Statement<'_> = list!("true", "true");
-pub(crate) static LIST_PARKED: Statement<'_> =
-    list!("failures > 0", concat!("due = ", stored!(due_parked)));
+pub(crate) static LIST_PARKED: Statement<'_> = list!("failures > 0", is_parked!());
 
-/// Changes the messages with the kinds, keys, lanes and numbers `$1` to `$4`, if their `due` has this
-/// `$relation` to that of a parked one. It waits for no commit, so it can't deadlock with one.
+/// Changes the messages with the kinds, keys, lanes and numbers `$1` to `$4`, if they meet the
+/// `$condition`. It waits for no commit, so it can't deadlock with one.
 macro_rules! settle {
-    ($change:expr, $relation:expr) => {
+    ($change:expr, $condition:expr) => {
         Statement {
             text: concat!(
                 $change,
@@ -435,10 +451,8 @@ macro_rules! settle {
                     SELECT (
                         SELECT ctid FROM {schema}.noex_message
                         WHERE (kind, key, lane) = (r.kind, r.key, r.lane)
-                            AND number BETWEEN r.number AND r.number AND due ",
-                $relation,
-                " ",
-                stored!(due_parked),
+                            AND number BETWEEN r.number AND r.number AND ",
+                $condition,
                 " ORDER BY number FOR UPDATE SKIP LOCKED
                     ) FROM unnest($1, $2, $3, $4) r (kind, key, lane, number)
                 )) AND {guard} RETURNING 1"
@@ -459,7 +473,7 @@ pub(crate) static PARK: Statement<'_> = settle!(
         stored!(due_parked),
         ", failures = greatest(failures, 1)"
     ),
-    "<>"
+    concat!("due <> ", stored!(due_parked))
 );
 pub(crate) static RETRY: Statement<'_> = settle!(
     concat!(
@@ -474,7 +488,7 @@ pub(crate) static RETRY: Statement<'_> = settle!(
         stored!(due_at_once),
         " END"
     ),
-    "="
+    is_parked!()
 );
 pub(crate) static HASTEN: Statement<'_> = settle!(
     concat!(
@@ -482,14 +496,16 @@ pub(crate) static HASTEN: Statement<'_> = settle!(
         stored!(due_hastened)
     ),
     concat!(
-        "> ",
+        "due > ",
         stored!(last_filed),
         " AND failures > 0 AND due <> ",
         stored!(due_running),
-        " AND due <"
+        " AND due < ",
+        stored!(due_parked)
     )
 );
-pub(crate) static DISCARD: Statement<'_> = settle!("DELETE FROM {schema}.noex_message", "=");
+pub(crate) static DISCARD: Statement<'_> =
+    settle!("DELETE FROM {schema}.noex_message", is_parked!());
 pub(crate) static GIVE_UP: Statement<'_> = settle!(
     concat!(
         "UPDATE {schema}.noex_message SET failures = 0, data = '', error = '",
@@ -504,7 +520,7 @@ pub(crate) static GIVE_UP: Statement<'_> = settle!(
         stored!(stage_again),
         " END)"
     ),
-    "="
+    is_parked!()
 );
 
 /// The `trim` of the log `wanted`, and the `lowest` and the `highest` number above it. `start` is the

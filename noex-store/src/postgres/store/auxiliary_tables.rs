@@ -129,7 +129,7 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
                 let rows = self.scan(IfDenied::Fail, statement, parameters).await?;
                 for row in &rows {
                     let message = message_of(row);
-                    if list.is_parked_only && message.due != NextAttempt::PARKED {
+                    if list.is_parked_only && !message.is_parked() {
                         continue;
                     }
                     let key = Key::new(Arc::clone(&list.kind), row.get::<_, &[u8]>(8).into());
