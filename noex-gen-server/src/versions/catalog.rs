@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 
 use super::written_format;
 use crate::GenServer;
+use crate::durable::is_durable;
 
 /// The entity types, movable servers and durable servers of a node, by their protocol names. It is
 /// an extension of the nodes that can have an observer.
@@ -26,6 +27,8 @@ pub struct CatalogEntry {
     pub format: Option<u32>,
     /// The format in which a state is written if that loses nothing.
     pub written_format: u32,
+    /// Whether the store has the state.
+    pub is_durable: bool,
 }
 
 impl Catalog {
@@ -64,6 +67,7 @@ impl CatalogEntry {
             server: type_name::<S>(),
             format: S::STATE_CODEC.map(|codec| codec.format),
             written_format: written_format::<S>(),
+            is_durable: const { is_durable::<S>() },
         }
     }
 }

@@ -6,11 +6,17 @@ import { capital } from '../format.js';
 import { html } from '../html.js';
 import { useEffect, useRef, useState } from '../render.js';
 
-const WARNINGS = {
-  suspend: 'Its callers wait until you resume it.',
-  restart: 'It loses its state. Some supervisors count this as a crash.',
-  stop: 'It loses its state, and may stay stopped.',
-};
+// Returns the warning before each action that interrupts the process.
+function warningsOf({ is_durable, is_supervisor }) {
+  let effect = is_durable ? 'It keeps its stored state.' : 'It loses its state.';
+  if (is_durable == null) effect = 'Only a durable server keeps its state.';
+  if (is_supervisor) effect = 'Its children stop too, and only durable ones keep their states.';
+  return {
+    suspend: 'It takes no messages until you resume it, so calls to it can time out.',
+    restart: `${effect} Some supervisors count this as a crash.`,
+    stop: `${effect} It may stay stopped.`,
+  };
+}
 
 // Returns `[act, note]`: a function that performs an action, and its progress or error message.
 export function useAction(onDone) {
@@ -28,7 +34,8 @@ export function useAction(onDone) {
   return [act, note];
 }
 
-export function Actions({ process, status, is_traced, onDone }) {
+export function Actions({ process, status, is_traced, is_durable, is_supervisor, onDone }) {
+  const warnings = warningsOf({ is_durable, is_supervisor });
   const { access, signIn } = usePage();
   const [asked, setAsked] = useState(null);
   const [act, note] = useAction(onDone);
@@ -43,7 +50,7 @@ export function Actions({ process, status, is_traced, onDone }) {
 
   const choose = (action) => {
     if (access.right !== 'act') signIn();
-    else if (WARNINGS[action]) setAsked(action);
+    else if (warnings[action]) setAsked(action);
     else act(process.pid, action);
   };
   const confirm = () => {
@@ -52,7 +59,7 @@ export function Actions({ process, status, is_traced, onDone }) {
   };
   const trace = is_traced ? 'untrace' : 'trace';
   const actions = [trace, status === 'Suspended' ? 'resume' : 'suspend', 'restart', 'stop'];
-  const question = asked && `${capital(asked)} ${process.name ?? process.pid}? ${WARNINGS[asked]}`;
+  const question = asked && `${capital(asked)} ${process.name ?? process.pid}? ${warnings[asked]}`;
   return html`
     <div class="actions" ref=${bar}>
       <p role="status">${question || note}</p>

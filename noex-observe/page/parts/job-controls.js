@@ -19,13 +19,25 @@ export function summaryOf(controls) {
   return [controls.function, controls.each_key, ...keys].some(isSet) ? 'limits changed' : null;
 }
 
+// Says when the jobs start that an operator has just made due.
+export function retryTimeOf(controls) {
+  if (!controls) return 'now';
+  const summary = summaryOf(controls);
+  if (summary === 'paused') return 'after you resume the function';
+  if (summary === 'some keys paused') return 'now, unless their key is paused';
+  return isLimited(controls) ? 'now, as far as the limits allow' : 'now';
+}
+
+const isLimited = ({ declared }) =>
+  Boolean(declared.per?.setting) || Object.keys(declared.function).length > 0;
+
 export function JobControls({ kind, controls, onChange }) {
   const [problem, setProblem] = useState(null);
   const [isBusy, setBusy] = useState(false);
   const [key, setKey] = useState('');
   const { declared } = controls;
   const perKey = declared.per?.setting;
-  const hasLimits = Boolean(perKey) || Object.keys(declared.function).length > 0;
+  const hasLimits = isLimited(controls);
   const usual = { ...perKey, ...controls.each_key };
   const keys = Object.entries(controls.keys);
 

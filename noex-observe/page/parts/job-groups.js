@@ -7,6 +7,7 @@ import { html } from '../html.js';
 import { useEffect, useState } from '../render.js';
 import { Bar } from './chart.js';
 import { Link } from './common.js';
+import { retryTimeOf } from './job-controls.js';
 import { MAY_REPEAT, functionOf, mayRepeat } from './jobs.js';
 import { change, countAll, describe } from './waiting.js';
 
@@ -19,7 +20,7 @@ const COUNTS = ['count', 'waiting', 'running', 'retried', 'parked'];
 const PAUSE_FACTOR = 20;
 const PAUSE_MIN = 5 * SECOND;
 
-export function Errors({ kind, version, onChange }) {
+export function Errors({ kind, controls, version, onChange }) {
   const { route, now } = usePage();
   const found = useGroups(kind, 'error', version);
   // `{ text }`, with the `error` if there is something to confirm.
@@ -32,7 +33,7 @@ export function Errors({ kind, version, onChange }) {
         return setNote({ text: `At least one job ${MAY_REPEAT}`, error });
       }
       const changed = await change({ kind, error, up_to: `${total.up_to}` }, 'retry_now');
-      setNote({ text: `${plural(changed, 'job')} will be tried again now.` });
+      setNote({ text: `${plural(changed, 'job')} will be tried again ${retryTimeOf(controls)}.` });
     } catch (error) {
       setNote({ text: describe(error) });
     }

@@ -22,8 +22,12 @@ export const MAY_REPEAT =
 
 export const mayRepeat = (safeUntil, now) => Boolean(safeUntil) && safeUntil < now;
 
-export function statusOf({ job, is_parked, retry_at, failures }, now) {
+export function statusOf({ job, is_parked, retry_at, failures }, now, controls) {
+  if (is_parked && retry_at > now && !controls?.function.paused) {
+    return `parked, next attempt in ${span(retry_at - now)}`;
+  }
   if (is_parked) return failures > 0 ? 'parked' : 'parked by an operator';
+  if (controls?.function.paused && !job.is_running) return 'paused';
   if (retry_at) return retry_at > now ? `next attempt in ${span(retry_at - now)}` : 'retry due';
   return job.is_running ? 'running' : 'waiting';
 }
@@ -42,7 +46,7 @@ export function Job(props) {
   const { now } = usePage();
   const { id, attempt, step_count, steps = [], times, safe_until } = job;
   const facts = [
-    statusOf(props, now),
+    statusOf(props, now, props.controls),
     attempt > 0 && `attempt ${count(attempt)}`,
     step_count > 0 && plural(step_count, 'stored step'),
     `${span(Math.max(0, now - since))} old`,

@@ -5,7 +5,7 @@ import { bytes, capital, count, millis, percent, rate, span, time, words } from 
 import { html } from '../html.js';
 import { toView } from '../route.js';
 import { Versions } from './cluster.js';
-import { Empty, Facts, Link, Mark, NodeLink } from './common.js';
+import { Copied, Empty, Facts, Link, Mark, NodeLink } from './common.js';
 import { ShareForm } from './shares.js';
 
 export function NodePanel({ id }) {
@@ -36,6 +36,7 @@ export function NodePanel({ id }) {
       share &&
       html`<section><h3>Share: ${share}</h3><${ShareForm} key=${id} node=${id} /></section>`
     }
+    ${lists?.copied_at && html`<p><${Copied} nodes=${[node]} /></p>`}
     ${lists && html`<${Details} id=${id} connections=${lists.connections} />`}
     ${
       !lists &&
@@ -43,6 +44,7 @@ export function NodePanel({ id }) {
       html`
       <p>
         There are no lists of this node. It does not answer, has no observer, or has ended since.
+        Other nodes only keep the lists of its last five minutes.
       </p>`
     }`;
 }
@@ -61,7 +63,7 @@ const facts = (figures) => ({
 const Details = ({ id, connections }) => html`
   <section>
     <h3>Connections</h3>
-    <table>
+    <table class="connections">
       <thead><tr>
         <th>Node</th>
         ${['Round trip', 'Sent', 'Received'].map((title) => html`<th class="number">${title}</th>`)}

@@ -60,7 +60,7 @@ export function ShareForm({ node, versions }) {
     }
   }
   return html`
-    <form class="share" aria-label="Share" onSubmit=${save}>
+    <form class="share-form" aria-label="Share" onSubmit=${save}>
       ${
         versions &&
         html`

@@ -1,6 +1,6 @@
 // The entries, timers, messages and jobs of one server on a time line, the latest first.
 
-import { usePage } from '../data.js';
+import { usePage, useRefreshed } from '../data.js';
 import { count, duration, moment, plural, span } from '../format.js';
 import { html } from '../html.js';
 import { toView } from '../route.js';
@@ -19,12 +19,13 @@ const CUT = {
 
 export function Story({ state, details, jobs, sent, summaries, cut, before, setBefore }) {
   const { now } = usePage();
+  const controls = useRefreshed('job-settings', jobs.length > 0 && {})?.functions;
   const { entries = [], first } = details.log ?? {};
   const events = entries.map(ofEntry);
   if (!before) {
     events.push(...details.waiting.map((row) => ofMessage(row, now)));
     events.push(...sent.map((row) => ofMessage(row, now, true)));
-    events.push(...jobs.map((row) => ofJob(row, now)), ...summaries.map(ofSummary));
+    events.push(...jobs.map((row) => ofJob(row, now, controls)), ...summaries.map(ofSummary));
     if (state?.alarm) events.push({ key: 'alarm', time: state.alarm, title: 'Alarm' });
   }
   if (events.some(({ time }) => time > now)) events.push({ key: 'now', time: now, title: 'Now' });
@@ -79,11 +80,11 @@ function ofMessage(row, now, isSent) {
   };
 }
 
-function ofJob(row, now) {
+function ofJob(row, now, controls) {
   const { id, is_running, steps, times } = row.job;
   const { kind } = row.receiver;
   const facts = [
-    statusOf(row, now),
+    statusOf(row, now, controls?.[kind]),
     `${span(now - row.since)} old`,
     times?.failures > 0 && plural(times.failures, 'failure'),
   ];

@@ -30,16 +30,16 @@ function Row({ receiver, source, since, retry_at, failures, error, every, last_r
   const rings = retry_at ?? since;
   return html`
     <tr class=${failures > 0 ? 'warning' : ''}>
-      <td class="wrap"><${Link} data-row to=${toEntity(receiver)}>${receiver.key}<//></td>
-      <td class="wrap">
+      <td><${Link} data-row to=${toEntity(receiver)}>${receiver.key}<//></td>
+      <td>
         ${source.replace(/^timer /, '')}
         ${failures > 0 && html` <span class="pill" title=${error}>${plural(failures, 'failure')}</span>`}
       </td>
-      <td class="wrap">
+      <td>
         ${moment(rings, now)}${' '}
         <small>${rings > now ? `in ${span(rings - now)}` : `${span(now - rings)} late`}</small>
       </td>
-      <td class="wrap">${last_run ? moment(last_run, now) : '–'}</td>
+      <td>${last_run ? moment(last_run, now) : '–'}</td>
       <td class="medium soft">${every ?? 'once'}</td>
     </tr>`;
 }

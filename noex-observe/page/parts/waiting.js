@@ -6,6 +6,7 @@ import { SECOND, capital, count, plural } from '../format.js';
 import { html } from '../html.js';
 import { useEffect, useRef, useState } from '../render.js';
 import { Empty, EntityLink } from './common.js';
+import { retryTimeOf } from './job-controls.js';
 import { Job, MAY_REPEAT, isOfJobs, mayRepeat } from './jobs.js';
 import { Message } from './messages.js';
 
@@ -36,12 +37,17 @@ const ALL = {
 const DONE = {
   park: 'parked',
   retry: 'will be tried again',
-  retry_now: 'will be tried again now',
+  retry_now: 'will be tried again',
   discard: 'discarded',
+  discard_silently: 'discarded, and no owner is told',
 };
 
-// `selection` has the conditions that the view has chosen, such as `parked`.
-export function Waiting({ kind, selection }) {
+const toldOf = (owners) =>
+  `${plural(owners, 'owner')} will be told: the then handler, if any, gets an error.`;
+
+// `selection` has the conditions that the view has chosen, such as `parked`. Only jobs have
+// `controls`.
+export function Waiting({ kind, controls, selection }) {
   const noun = nounOf(kind);
   const { now } = usePage();
   const [fields, setFields] = useState({});
@@ -57,9 +63,11 @@ export function Waiting({ kind, selection }) {
     setAfter(null);
   };
   const act = async (selected, action) => {
+    const hasTime = action === 'retry_now' || (action === 'retry' && controls);
+    const when = hasTime ? ` ${retryTimeOf(controls)}` : '';
     setNote('Working…');
     try {
-      setNote(`${plural(await change(selected, action), noun)} ${DONE[action]}.`);
+      setNote(`${plural(await change(selected, action), noun)} ${DONE[action]}${when}.`);
     } catch (error) {
       setNote(describe(error));
     }
@@ -84,9 +92,9 @@ export function Waiting({ kind, selection }) {
     ${problem && html`<p>${capital(problem)}.</p>`}
     ${rows.map(
       (row) => html`
-      <${row.job ? Job : Message} key=${row.job?.id ?? row.id}
+      <${row.job ? Job : Message} key=${row.job?.id ?? row.id} controls=${controls}
         title=${html`<${EntityLink} server=${row.receiver} />, from ${row.source}`} ...${row}>
-        <${Decide} isParked=${row.is_parked}
+        <${Decide} isParked=${row.is_parked} isJob=${Boolean(row.job)}
           isRisky=${row.is_parked && mayRepeat(row.job?.safe_until, now)}
           act=${(action) => act({ kind, id: row.id, parked: row.is_parked }, action)} />
       <//>`,
@@ -119,16 +127,26 @@ function Nothing({ noun, selection, isFiltered, after, next }) {
 
 // Discarding can't be undone, so it asks for confirmation. Cancel then takes the place of Discard,
 // so that a double click does no harm. The button of a retry that can repeat an effect says so.
-function Decide({ isParked, isRisky, act }) {
+function Decide({ isParked, isJob, isRisky, act }) {
   const [isAsked, setAsked] = useState(false);
   const other = isParked ? 'retry' : 'park';
-  const first = () => {
+  const decide = (action) => {
     setAsked(false);
-    act(isAsked ? 'discard' : other);
+    act(action);
   };
   return html`
+    ${
+      isAsked &&
+      isJob &&
+      html`
+      <span class="decide question">
+        <span role="status">${toldOf(1)}</span>
+        <button class="button" onClick=${() => decide('discard_silently')}>Discard silently</button>
+      </span>`
+    }
     <span class="decide">
-      <button class="button ${isAsked && 'primary failure'}" onClick=${first}>
+      <button class="button ${isAsked && 'primary failure'}"
+        onClick=${() => decide(isAsked ? 'discard' : other)}>
         ${isAsked ? 'Yes, discard for good' : capital(isRisky ? 'retry anyway' : other)}
       </button>
       <button class="button" onClick=${() => setAsked(!isAsked)}>
@@ -159,6 +177,7 @@ function DecideAll({ filter, act }) {
         if (action?.startsWith('retry') && mayRepeat(total.safe_until, now)) {
           text += ` At least one ${MAY_REPEAT}`;
         }
+        if (action === 'discard' && total.owners > 0) text += ` ${toldOf(total.owners)}`;
         return { text, action, total };
       },
       (error) => ({ text: describe(error) }),
@@ -167,10 +186,10 @@ function DecideAll({ filter, act }) {
   };
   const { text, action, total } = question;
   const affected = action && (action === 'retry' ? total.parked : total.count);
-  const confirm = () => {
+  const confirm = (chosen) => {
     cancel();
     // A text, because a request leaves out the number 0.
-    act({ ...filter, up_to: `${total.up_to}` }, action);
+    act({ ...filter, up_to: `${total.up_to}` }, chosen);
   };
   const actions = filter.parked ? ['retry', 'discard'] : ['park', 'retry', 'retry_now', 'discard'];
   return html`
@@ -183,10 +202,18 @@ function DecideAll({ filter, act }) {
       ${
         affected > 0 &&
         html`
-        <button class="button primary failure" onClick=${confirm}>
+        <button class="button primary failure" onClick=${() => confirm(action)}>
           Yes, ${action === 'retry_now' ? 'retry up to' : action} ${plural(affected, noun)}
           ${action === 'discard' && ' for good'}
         </button>
+        ${
+          action === 'discard' &&
+          total.owners > 0 &&
+          html`
+          <button class="button" onClick=${() => confirm('discard_silently')}>
+            Discard silently
+          </button>`
+        }
         <button class="button" onClick=${cancel}>Cancel</button>`
       }
     </span>`;
@@ -194,13 +221,14 @@ function DecideAll({ filter, act }) {
 
 // Each request counts a part of the messages.
 export async function countAll(filter, signal) {
-  const total = { count: 0, parked: 0, up_to: 0, safe_until: Infinity };
+  const total = { count: 0, parked: 0, owners: 0, up_to: 0, safe_until: Infinity };
   let after = null;
   do {
     const part = await get('messages/count', { ...filter, after });
     if (part.problem) throw new Error(part.problem);
     total.count += part.count;
     total.parked += part.parked;
+    total.owners += part.owners ?? 0;
     total.up_to = Math.max(total.up_to, part.up_to);
     total.safe_until = Math.min(total.safe_until, part.safe_until ?? Infinity);
     after = part.next;

@@ -74,7 +74,7 @@ function Publishing({ nodes }) {
           ${rows.map(
             ({ id, published, listeners, gaps }) => html`
             <tr key=${id}>
-              <td class="wrap">${id}</td>
+              <td>${id}</td>
               <td class="number">${count(published)}</td>
               <td class="number">${count(listeners)}</td>
               <td class="number">${count(gaps)}</td>
@@ -90,7 +90,7 @@ function Row(row) {
   const range = { left: position(share(p50_ms)), right: position(1 - share(p99_ms)) };
   return html`
     <tr class="${failures(row) > 0 && 'failure'}">
-      <td class="wrap">
+      <td>
         <${Link} to=${toView('processes', { filter: server })} data-row>
           <span class="soft">${server}::</span>${message}
         <//>

@@ -1,12 +1,14 @@
-// All that the store has for one key: its state, its view, and what has happened to it.
+// All about one key: its process, its stored state, its view, and what has happened to it.
 
-import { usePage, useQuery, useRefreshed } from '../data.js';
-import { SECOND, bytes, capital, plural } from '../format.js';
+import { nodeName, usePage, useQuery, useRefreshed } from '../data.js';
+import { SECOND, bytes, capital, count, plural, span } from '../format.js';
 import { html } from '../html.js';
 import { useRef, useState } from '../render.js';
-import { Empty, EntityLink, SignInTo } from '../parts/common.js';
+import { toProcess, toView } from '../route.js';
+import { Empty, EntityLink, Link, Present } from '../parts/common.js';
 import { Story } from '../parts/story.js';
 import { change, describe } from '../parts/waiting.js';
+import { useSearch } from './processes.js';
 
 // The pause between two reads is about this many times as long as a read, and at least `PAUSE_MIN`.
 const PAUSE_FACTOR = 20;
@@ -15,30 +17,75 @@ const PAUSE_MIN = 4 * SECOND;
 const AGAIN = 'Deleted, but a call or a message has created it again.';
 
 export function Entity() {
-  const { route, access } = usePage();
+  const { route } = usePage();
   const { kind, id, find } = route;
-  if (access.right !== 'act') {
-    return html`<div class="card list stored"><${SignInTo}>Sign in to read the store<//></div>`;
+  if (find) {
+    return html`
+      <${Present}>The search and the store are not recorded.<//>
+      <${Running} key=${find} text=${find} /><${Found} text=${find} />`;
   }
-  if (find) return html`<${Found} text=${find} />`;
-  if (kind && id) return html`<${Server} key=${kind + id} kind=${kind} id=${id} />`;
+  if (kind && id) return html`<${Present} /><${Server} key=${kind + id} kind=${kind} id=${id} />`;
   return html`<${Empty} title="Find a key">Press F, and type the key of an entity.<//>`;
 }
 
-// Shows the server with a key, or a choice if several types have that key.
+// Lists the processes that have this key or name, with their nodes.
+function Running({ text }) {
+  const { moment } = usePage();
+  const { data, error } = useSearch({ text });
+  if (!data) return html`<p class="running">${error ? describe(error) : 'Asking the nodes…'}</p>`;
+
+  const answers = Object.entries(data).filter(([, { exact }]) => exact);
+  const rows = answers.flatMap(([node, { exact }]) => exact.map((it) => ({ ...it, node })));
+  if (rows.length === 0) {
+    const total = moment.nodes.filter(({ state }) => ['up', 'silent'].includes(state)).length;
+    const where = answers.length < total && ` on the ${answers.length} of ${total} nodes asked`;
+    return html`
+      <p class="running">
+        No running process has this key${where}.${' '}
+        <${Link} class="link" to=${toView('processes', { filter: text, at: null })}>
+          Search parts of names
+        <//>
+      </p>`;
+  }
+  return html`
+    <div class="card list running">
+      <table>
+        <thead><tr>
+          <th>Running process</th><th class="place">Node</th>
+          <th class="number medium">Mailbox</th><th class="number">Age</th>
+        </tr></thead>
+        <tbody>
+          ${rows.map(
+            ({ pid, name, node, mailbox, age }) => html`
+            <tr key=${pid}>
+              <td><${Link} to=${{ ...toProcess(pid), at: null }} data-row>${name ?? pid}<//></td>
+              <td class="soft">${nodeName(moment, node)}</td>
+              <td class="number medium">${count(mailbox)}</td>
+              <td class="number">${span(age)}</td>
+            </tr>`,
+          )}
+        </tbody>
+      </table>
+    </div>`;
+}
+
+export const Unreadable = ({ problem }) => html`
+  <${Empty} title="No store can be read">${capital(problem)}.<//>`;
+
+// Shows the stored server with a key, or a choice if several types have that key.
 export function Found({ text }) {
   const { data, error, parameters } = useQuery('entities', { text });
   if (error) return html`<${Empty} title="The search has failed">${describe(error)}<//>`;
   if (!data || parameters.text !== text) return html`<p role="status">Searching…</p>`;
   const { found, problem, is_cut, is_guess } = data;
-  if (problem) return html`<${Empty} title="No stored states">${capital(problem)}.<//>`;
+  if (problem) return html`<${Unreadable} problem=${problem} />`;
   if (found.length === 1 && !is_guess) return html`<${Server} key=${text} ...${found[0]} />`;
   if (found.length === 0) {
     return html`
       <${Empty} title="Nothing ${is_cut ? 'was found' : 'is stored'} for this key">
         ${is_cut && 'The store has too many jobs to search them all here. '}
-        Write the whole key, such as 1234 or ann, perhaps after the exact name of its type. For a
-        struct or a tuple, copy it from a list or from the log.
+        Only durable servers are stored. Write the whole key, such as 1234 or ann, perhaps after the
+        exact name of its type. For a struct or a tuple, copy it from a list or from the log.
       <//>`;
   }
   const title = is_guess ? 'Which key is meant?' : `${plural(found.length, 'type')} have this key`;

@@ -6,7 +6,7 @@ import { html } from '../html.js';
 import { useEffect, useState } from '../render.js';
 import { adjust, go, toView } from '../route.js';
 import { Line } from '../parts/chart.js';
-import { Choice, Empty, Filter, Link, Mark, SignInTo } from '../parts/common.js';
+import { Choice, Empty, Filter, Link, Mark, Present } from '../parts/common.js';
 import { JobControls, summaryOf } from '../parts/job-controls.js';
 import { Errors, Keys } from '../parts/job-groups.js';
 import { JobPlots, pointsOf, withDoneRate } from '../parts/job-plots.js';
@@ -28,16 +28,19 @@ const STATUSES = [
   ['parked', 'Parked'],
 ];
 
-export function Jobs() {
-  const { route, moment, now, access } = usePage();
-  const isAllowed = access.right === 'act';
+export const Jobs = () => html`
+  <${Present}>Only the plots, the rates and the jobs that gave up are recorded.<//>
+  <${Contents} />`;
+
+function Contents() {
+  const { route, moment, now } = usePage();
   const [period, setPeriod] = useState(PERIODS[0][0]);
   const [changes, setChanges] = useState(0);
   // The node answers these two from memory.
   const backlog = useQuery('backlog', {}, now).data?.rows.filter((it) => isOfJobs(it.kind));
   const to = Math.ceil(moment.time / PLOT_STEP) * PLOT_STEP;
   const plots = useQuery('job-plots', { from: to - period, to }).data;
-  const controls = useRefreshed('job-settings', isAllowed && {}, changes)?.functions ?? {};
+  const controls = useRefreshed('job-settings', {}, changes)?.functions ?? {};
   const { times = [], functions = {} } = plots ?? {};
 
   const names = [
@@ -63,7 +66,7 @@ export function Jobs() {
   }, [kind, route.kind]);
 
   if (!backlog || !plots) return null;
-  if (!kind) return html`<${Empty} title="No jobs">No function with jobs has run lately.<//>`;
+  if (!kind) return html`<${Empty} title="No jobs">This node knows of no recent ones.<//>`;
   if (!rows.some((it) => it.kind === kind)) {
     return html`
       <${Functions} rows=${rows} times=${times} />
@@ -78,11 +81,7 @@ export function Jobs() {
     </header>
     <${JobPlots} times=${times} ...${rows.find((it) => it.kind === kind)} />
     <${GivenUp} key=${kind} kind=${kind} />
-    ${
-      isAllowed
-        ? html`<${Details} key=${kind} controls=${controls[kind]} ...${shared} />`
-        : html`<div class="card list stored"><${SignInTo}>Sign in to read the jobs<//></div>`
-    }`;
+    <${Details} key=${kind} controls=${controls[kind]} ...${shared} />`;
 }
 
 // Lets the plots end with the counts of the table, which can be a few seconds newer.
@@ -94,7 +93,7 @@ function withLatest(figures, backlog, kind) {
 }
 
 function Details({ controls, ...shared }) {
-  const { sort, filter, error, at } = usePage().route;
+  const { sort, filter, error } = usePage().route;
   const [status] = STATUSES.find(([name]) => name === sort) ?? STATUSES[0];
   // A job that is selected by its id stays on the page when its status changes.
   let selection = { ...(status !== 'all' && { [status]: true }), ...(error && { error }) };
@@ -102,17 +101,18 @@ function Details({ controls, ...shared }) {
   return html`
     ${controls && html`<${JobControls} controls=${controls} ...${shared} />`}
     <div class="columns">
-      <${Errors} ...${shared} /><${Keys} controls=${controls} ...${shared} />
+      <${Errors} controls=${controls} ...${shared} />
+      <${Keys} controls=${controls} ...${shared} />
     </div>
     <div class="toolbar">
       <${Filter} label="Job id" />
       <${Choice} label="Show" options=${STATUSES} value=${status}
         onChange=${(sort) => go({ sort, filter: null })} />
       ${error && html`<button class="pill" onClick=${() => go({ error: null })}>One error ✕</button>`}
-      ${at && html`<span class="pill">The store shows only the present</span>`}
     </div>
     <div class="card list stored">
-      <${Waiting} key=${JSON.stringify(selection)} kind=${shared.kind} selection=${selection} />
+      <${Waiting} key=${JSON.stringify(selection)} kind=${shared.kind} controls=${controls}
+        selection=${selection} />
     </div>`;
 }
 
@@ -124,7 +124,7 @@ const Functions = ({ rows, times, chosen }) => html`
         <th class="number">Retried</th><th class="number">Parked</th>
         <th class="number medium" title="In the last hour">Gave up</th>
         <th class="number medium">Oldest</th><th class="number medium">Done/s</th>
-        <th class="wide share"><span class="hidden">Done over time</span></th>
+        <th class="wide plot"><span class="hidden">Done over time</span></th>
       </tr></thead>
       <tbody>
         ${rows.map(
@@ -140,7 +140,7 @@ function Counts({ kind, note, isFailing, isOpen, times, figures, ...counts }) {
   const level = parked > 0 ? 'failure' : isFailing && 'warning';
   return html`
     <tr class="${level} ${isOpen && 'open'}">
-      <td class="wrap">
+      <td>
         <${Link} data-row to=${toView('jobs', { kind, sort: parked > 0 && 'parked' })}>
           ${functionOf(kind)}
         <//>

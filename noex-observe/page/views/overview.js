@@ -84,6 +84,8 @@ function Verdict() {
 function Problem({ level, title, text, since, subject, node }) {
   const { moment } = usePage();
   const [[kind, value]] = Object.entries(subject);
+  // A comparison of releases that does not know its start has the time of the moment.
+  const hasStart = kind !== 'release' || since !== moment.time;
   return html`
     <${Link} class="card problem ${level}" to=${SUBJECTS[kind](value)} data-row>
       <${Mark} level=${level} />
@@ -91,7 +93,7 @@ function Problem({ level, title, text, since, subject, node }) {
       <p>${text}</p>
       <small>
         ${node && `on ${nodeName(moment, node)} · `}
-        since ${time(since)} · ${span(moment.time - since)}
+        ${hasStart && `since ${time(since)} · ${span(moment.time - since)}`}
       </small>
     <//>`;
 }

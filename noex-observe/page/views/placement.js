@@ -65,11 +65,11 @@ function Holders({ placement, unit }) {
     const isKnown = nodes.some((node) => node.id === id && node.lists);
     return isKnown ? count(sum(items.map((item) => sizes[item]))) : '–';
   };
-  const kind = is_entity ? 'number' : 'wrap';
+  const kind = is_entity ? 'number' : 'names';
   return html`
     <div class="card list holders"><table>
       <thead><tr>
-        <th>Node</th><th class="medium">Share</th><th class="number">${unit}</th>
+        <th>Node</th><th class="medium plot">Share</th><th class="number">${unit}</th>
         <th class=${kind}>${is_entity ? 'Entities' : 'Names'}</th>
       </tr></thead>
       <tbody>

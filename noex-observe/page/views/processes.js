@@ -2,7 +2,7 @@
 // processes.
 
 import { listedNodes, matches, processLevel, sum, usePage, useQuery } from '../data.js';
-import { SECOND, bytes, count, poolBacklog, rate, span } from '../format.js';
+import { bytes, count, poolBacklog, rate, span } from '../format.js';
 import { html } from '../html.js';
 import { useRef } from '../render.js';
 import { go, toProcess } from '../route.js';
@@ -12,8 +12,9 @@ import { Choice, Coverage, Empty, Filter, Link, NodeChoice, OwnChoice } from '..
 // The maximum number of rows shown. Each node sends this many processes for each sort order.
 const ROWS_MAX = 50;
 
-// The pause between repeated searches, in milliseconds per process of the largest node. A search
-// reads all processes, so large nodes are searched less often.
+// The pause between repeated searches, in milliseconds: the least one, and that for each process of
+// the largest node. A search reads all processes, so large nodes are searched less often.
+const SEARCH_PAUSE_MIN = 2000;
 const SEARCH_PAUSE = 0.1;
 
 const COLUMNS = [
@@ -43,7 +44,7 @@ export function Processes() {
       <table>
         <thead><tr>
           <th>Process</th><th class="place">Node</th>
-          <th class="wide share">Compared to the first</th>
+          <th class="wide plot">Compared to the first</th>
           ${COLUMNS.map(
             ({ name, title }) => html`
             <th class="number ${name !== sort && 'medium'}"
@@ -73,25 +74,34 @@ function useRows() {
   const page = usePage();
   const { at, filter, only, own } = page.route;
   const nodes = listedNodes(page);
-  const size = (node) => node.figures?.processes ?? node.processes;
-  const pause = Math.max(2 * SECOND, ...nodes.map((node) => size(node) * SEARCH_PAUSE));
-  // The search is repeated whenever `version` changes. The pause is rounded up to a power of two,
-  // so that small changes in the number of processes don't change `version`.
-  const version = Math.floor(page.now / 2 ** Math.ceil(Math.log2(pause)));
-  const search = useQuery('search', !at && filter && { text: filter, node: only }, version);
+  const search = useSearch(!at && filter && { text: filter, node: only });
   const found = !at && filter && search.parameters?.text === filter ? search.data : {};
   const lists = nodes.map((node) => {
     const isListed = (it) => filter || own || it.trouble || !it.name?.startsWith('noex.');
     const known = node.lists.processes.filter(
       (it) => isListed(it) && matches(page.route, it.name, it.server, it.pid),
     );
-    return { node, processes: known, total: filter ? known.length : size(node), ...found[node.id] };
+    const total = filter ? known.length : processCount(node);
+    return { node, processes: known, total, ...found[node.id] };
   });
   return {
     rows: lists.flatMap(({ node, processes }) => processes.map((it) => ({ ...it, node }))),
     total: sum(lists.map(({ total }) => total)),
   };
 }
+
+// Like `useQuery`, for a search of the processes, which is repeated.
+export function useSearch(parameters) {
+  const { moment, now } = usePage();
+  const pauses = moment.nodes.map((node) => processCount(node) * SEARCH_PAUSE);
+  const pause = Math.max(SEARCH_PAUSE_MIN, ...pauses);
+  // The search is repeated whenever `version` changes. The pause is rounded up to a power of two,
+  // so that small changes in the number of processes don't change `version`.
+  const version = Math.floor(now / 2 ** Math.ceil(Math.log2(pause)));
+  return useQuery('search', parameters, version);
+}
+
+const processCount = (node) => node.figures?.processes ?? node.processes;
 
 // Keeps the hovered or focused row in place while the others are reordered, so that the user can
 // open it. Returns a ref for the body of the table, and the rows to show.

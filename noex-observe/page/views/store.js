@@ -1,16 +1,16 @@
 // The stored states, timers, alarms and messages of durable servers, as they are now.
 
 import { usePage, useQuery, useRefreshed } from '../data.js';
-import { bytes, capital, count, span } from '../format.js';
+import { bytes, count, span } from '../format.js';
 import { html } from '../html.js';
 import { useEffect } from '../render.js';
 import { adjust, go, toEntity } from '../route.js';
-import { Choice, Empty, Filter, Link, SignInTo } from '../parts/common.js';
+import { Choice, Empty, Filter, Link, Present } from '../parts/common.js';
 import { isOfJobs } from '../parts/jobs.js';
 import { Backlog } from '../parts/messages.js';
 import { Timers } from '../parts/timers.js';
 import { Waiting } from '../parts/waiting.js';
-import { Found } from './entity.js';
+import { Found, Unreadable } from './entity.js';
 
 const FIRST_PAGE = { after: null, due: null };
 const ORDERS = [
@@ -21,9 +21,11 @@ const ORDERS = [
   ['parked', 'Parked messages'],
 ];
 
-export function Store() {
-  const { route, now, access } = usePage();
-  const { after, due, filter, at } = route;
+export const Store = () => html`<${Present} /><${Contents} />`;
+
+function Contents() {
+  const { route, now } = usePage();
+  const { after, due, filter } = route;
   // The node answers this from memory.
   const counted = useQuery('backlog', {}, now).data?.rows ?? [];
   const backlog = counted.filter((it) => !isOfJobs(it.kind));
@@ -31,25 +33,19 @@ export function Store() {
   const isMessages = sort === 'messages' || sort === 'parked';
   const first = isMessages ? backlog.find((it) => it.parked || sort !== 'parked') : null;
   const chosen = route.kind ?? first?.kind;
-  const isAllowed = access.right === 'act';
   const listing = {
     kind: chosen,
     ...(sort !== 'timers' && { alarms: sort === 'alarm', after, due }),
   };
-  const list = useRefreshed('states', isAllowed && listing);
+  const list = useRefreshed('states', listing);
   // Keep the kind when its last message is gone, so that no other one takes its place.
   useEffect(() => {
     if (chosen && !route.kind) adjust({ kind: chosen });
   }, [chosen, route.kind]);
 
   const counts = backlog.length > 0 && html`<${Backlog} rows=${backlog} />`;
-  if (!isAllowed) {
-    return html`
-      ${counts}
-      <div class="card list stored"><${SignInTo}>Sign in to read the store<//></div>`;
-  }
   if (!list) return null;
-  if (list.problem) return html`<${Empty} title="No stored states">${capital(list.problem)}.<//>`;
+  if (list.problem) return html`<${Unreadable} problem=${list.problem} />`;
   const kind = chosen ?? list.kind;
   const kinds = [...new Set([...list.kinds, ...backlog.map((it) => it.kind), kind])].sort();
   const selection = sort === 'parked' ? { parked: true } : {};
@@ -65,7 +61,6 @@ export function Store() {
       <${Filter} label="Exact key" />
       <${Choice} label="Show" options=${ORDERS} value=${sort}
         onChange=${(sort) => go({ sort, filter: null, ...FIRST_PAGE })} />
-      ${at && html`<span class="pill">The store shows only the present</span>`}
     </div>
     ${
       filter
@@ -104,7 +99,7 @@ function Row({ kind, row: { id, key, due, size, version, format } }) {
   const alarm = due > now ? `in ${span(due - now)}` : `${span(now - due)} late`;
   return html`
     <tr>
-      <td class="wrap"><${Link} data-row to=${toEntity({ kind, id })}>${key}<//></td>
+      <td><${Link} data-row to=${toEntity({ kind, id })}>${key}<//></td>
       <td class="number">${due === null ? '–' : alarm}</td>
       <td class="number">${bytes(size)}</td>
       <td class="number medium soft">${count(version)}</td>

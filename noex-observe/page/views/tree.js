@@ -132,16 +132,18 @@ function Row({ onTerminate, ...row }) {
           <${IconButton} icon="right" label="Children of ${name}" aria-expanded=${isOpen}
             onClick=${onToggle} />`
         }
-        ${to ? html`<${Link} to=${to} data-row>${name}<//>` : html`<span>${name}</span>`}
-        ${depth > 0 && html`<span class="hidden">, below ${row.parent.name},</span>`}
-        <small>
-          ${process?.server ?? poolBacklog(process)}${isPartial && ` · ${listed}${plural(size, 'child', 'children')}`}
-        </small>
-        ${row.node && html`<small>on ${row.node}</small>`}
-        ${process?.trouble && html`<span class="pill">${process.trouble}</span>`}
-        ${phase && html`<span class="pill">${row.down ? 'down' : phase}</span>`}
-        ${state === 'Stopped' && html`<${Start} supervisor=${row.parent.process.pid} id=${name} />`}
-        ${onTerminate && html`<button class="link" onClick=${onTerminate}>Terminate</button>`}
+        <div class="label">
+          ${to ? html`<${Link} to=${to} data-row>${name}<//>` : html`<span>${name}</span>`}
+          ${depth > 0 && html`<span class="hidden">, below ${row.parent.name},</span>`}
+          <small>
+            ${process?.server ?? poolBacklog(process)}${isPartial && ` · ${listed}${plural(size, 'child', 'children')}`}
+          </small>
+          ${row.node && html`<small>on ${row.node}</small>`}
+          ${process?.trouble && html`<span class="pill">${process.trouble}</span>`}
+          ${phase && html`<span class="pill">${row.down ? 'down' : phase}</span>`}
+          ${state === 'Stopped' && html`<${Start} supervisor=${row.parent.process.pid} id=${name} />`}
+          ${onTerminate && html`<button class="link" onClick=${onTerminate}>Terminate</button>`}
+        </div>
       </div></td>
       <td class="number medium toned">${process && size == null && count(process.mailbox)}</td>
       <td class="number wide soft">${process && size == null && rate(process.rate)}</td>
