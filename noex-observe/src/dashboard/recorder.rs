@@ -1,12 +1,12 @@
 //! `Recorder`: creates a report of the node every second, even if no client is connected.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use noex_cluster::ClusterEvent;
-use noex_core::EventKind;
+use noex_core::{Creation, EventKind};
 use noex_durable::{JobActivity, Store};
 use noex_gen_server::call_stats;
 use noex_gen_server::connections::Counts;
@@ -26,7 +26,7 @@ use crate::dashboard::report::briefs::{self, Brief, Figures, JobRates};
 use crate::dashboard::report::calls::{CallRow, CallWindow};
 use crate::dashboard::report::members::{Member, Members};
 use crate::dashboard::report::problem::{Level, Subject};
-use crate::dashboard::report::time::millis;
+use crate::dashboard::report::time::{Millis, millis};
 use crate::dashboard::report::versions::Versions;
 use crate::dashboard::report::{Connection, Report};
 use crate::dashboard::server::{Request, ask};
@@ -79,8 +79,8 @@ async fn make_reports(recording: &Recording) {
                 due = due.min(Instant::now() + CHANGE_DELAY);
             }
             () = sleep_until(due) => {
-                let report = recorder.report(recording);
-                recorder.archive(recording, &report);
+                let mut report = recorder.report(recording);
+                recorder.archive(recording, &mut report);
                 recorder.archive_jobs(recording, &report);
                 recording.latest.send_replace(Arc::new(report));
                 due = Instant::now() + REPORT_INTERVAL;
@@ -128,6 +128,7 @@ async fn count_holdings(recording: &Recording) {
 
 async fn fetch_briefs(recording: &Recording) {
     let node = recording.node();
+    let mut copied = BTreeMap::new();
     loop {
         sleep(BRIEF_INTERVAL).await;
         let calls = node.neighbours().into_iter().map(async |peer| {
@@ -157,7 +158,35 @@ async fn fetch_briefs(recording: &Recording) {
 
         let offers = join_all(calls).await.into_iter().flatten();
         *recording.briefs.lock() = Arc::new(briefs::merge(node.id(), offers));
+        copied = copy_reports(recording, &copied).await;
     }
+}
+
+/// Copies the reports that the neighbours offer. `copied` and the result have the time of the last
+/// report that was copied from each neighbour.
+async fn copy_reports(
+    recording: &Recording,
+    copied: &BTreeMap<Creation, Millis>,
+) -> BTreeMap<Creation, Millis> {
+    let node = recording.node();
+    let briefs = &Arc::clone(&recording.briefs.lock());
+    let calls = node.neighbours().into_iter().map(|creation| async move {
+        let peer = node.node_of(creation)?;
+        let brief = briefs.get(&peer).filter(|brief| brief.hops == 0)?;
+        let offered_at = brief.offered_at?;
+        if copied.get(&creation) != Some(&offered_at) {
+            let request = |reply| Request::Copy {
+                node: peer.clone(),
+                age: 0,
+                reply,
+            };
+            let packed = ask(node, &peer, BRIEF_TIMEOUT, request).await??;
+            let now = recording.now();
+            recording.copies.lock().add(&peer, creation, packed, now);
+        }
+        Some((creation, offered_at))
+    });
+    join_all(calls).await.into_iter().flatten().collect()
 }
 
 /// The state that is carried over from one report to the next.
@@ -175,6 +204,8 @@ struct Recorder {
     history_due: Duration,
     /// The same for the figures of jobs.
     jobs_due: Duration,
+    /// The time of the last report in the history.
+    kept_at: Option<Millis>,
 }
 
 impl Recorder {
@@ -217,7 +248,9 @@ impl Recorder {
         report.brief.figures = self.figures(recording, &report.calls);
         report.waiting_for_store = state.census.borrow().waiting_for_store;
         report.brief.versions = Some(Versions::of(node));
+        report.brief.offered_at = self.kept_at;
         report.brief.has_clients = Counts::of(node).total() > 0;
+        report.brief.has_store = Store::of(node).is_ok();
 
         let activity = state.job_activity();
         add_jobs(&mut report, &activity);
@@ -314,7 +347,7 @@ impl Recorder {
         });
     }
 
-    fn archive(&mut self, recording: &Recording, report: &Report) {
+    fn archive(&mut self, recording: &Recording, report: &mut Report) {
         let node = recording.node();
         let time = report.time;
         let (figures, problems) = summarize_known(node.id(), report);
@@ -326,6 +359,9 @@ impl Recorder {
         let is_change = before != self.problems;
         if is_change || node.uptime() >= self.history_due {
             self.history_due = node.uptime() + HISTORY_INTERVAL;
+            self.kept_at = Some(time);
+            // A problem can be the last sign before a crash, so its report is offered at once.
+            report.brief.offered_at = self.kept_at;
             recording.keep(report, is_change);
         }
 

@@ -1,24 +1,27 @@
 //! Collects the data for a dashboard request from this node and others. A node that does not answer
-//! is left out.
+//! is left out, unless its neighbours have a copy of its report.
 //!
 //! The data of this node is read directly instead of through a call, so that the dashboard also
 //! works while the node's runtime is blocked.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use noex_core::NodeId;
+use noex_core::{LocalNode, NodeId};
+use noex_durable::KeyPattern;
+use noex_gen_server::versions::Catalog;
+use noex_placement::slot_holder;
 use serde::{Deserialize, Serialize};
 
 use super::moment::{Moment, nodes_to_ask};
 use crate::dashboard::problems::{self, summarize_known};
 use crate::dashboard::recording::Recording;
-use crate::dashboard::report::View;
 use crate::dashboard::report::time::Millis;
+use crate::dashboard::report::{Report, View};
 use crate::dashboard::requests::action::{Action, ActionError};
-use crate::dashboard::requests::inspection::{self, Inspection, Matches, parse_pid};
+use crate::dashboard::requests::inspection::{self, Inspection, Matches, key_texts, parse_pid};
 use crate::dashboard::server::{Request, ask};
 
 /// How long to wait for the current report of another node. A frozen node delays each [`Moment`] by
@@ -60,11 +63,11 @@ pub(super) async fn moment(recording: &Recording, selection: &Selection) -> Stri
     };
 
     let age = selection.at.map(|at| recording.now().saturating_sub(at));
-    let briefs = &own.briefs;
     let (_figures, known_problems) = summarize_known(node.id(), &own);
     let troubled = &problems::names(&known_problems);
 
-    let mut peers = nodes_to_ask(node.id(), &own, selection.node.as_ref());
+    let wanted = nodes_to_ask(node.id(), &own, selection.node.as_ref());
+    let mut peers = wanted.clone();
     if age.is_some() {
         let up = recording.state.cluster.connected_nodes();
         peers.retain(|peer| up.contains(peer));
@@ -83,21 +86,67 @@ pub(super) async fn moment(recording: &Recording, selection: &Selection) -> Stri
         } else {
             REPORT_TIMEOUT
         };
-        let mut part = ask(node, peer, limit, request).await??;
-        if age.is_some()
-            && let Some(recorded) = briefs.get(peer)
-        {
-            // Add the problems that this node had recorded for the peer at that time. The time bar
-            // is based on them, and the peer's own report may differ.
-            part.brief.problems.extend_from_slice(&recorded.problems);
-        }
+        let part = ask(node, peer, limit, request).await??;
         Some((peer.clone(), part))
     });
-
     let mut parts: BTreeMap<_, _> = join_all(calls).await.into_iter().flatten().collect();
+
+    if let Some(at) = selection.at {
+        let mut missing = wanted;
+        missing.retain(|peer| !parts.contains_key(*peer));
+        let mut searches = Vec::new();
+        for &peer in &missing {
+            searches.push(find_copy(recording, peer, at, &parts));
+        }
+        let copies = join_all(searches).await;
+        for (peer, copy) in missing.into_iter().zip(copies) {
+            if let Some(report) = copy {
+                parts.insert(peer.clone(), report.select(view, troubled));
+            }
+        }
+
+        // Add the problems that this node had recorded for each peer at that time. The time bar is
+        // based on them, and the peer's own report may differ.
+        for (peer, part) in &mut parts {
+            if let Some(recorded) = own.briefs.get(peer) {
+                part.brief.problems.extend_from_slice(&recorded.problems);
+            }
+        }
+    }
+
     parts.insert(node.id().clone(), own.select(view, troubled));
     serde_json::to_string(&Moment::new(node.id(), &own, &parts))
         .expect("serializing a `Moment` can't fail")
+}
+
+/// Returns the report that `lost` had at the time `at`, from this node's copies, or else from those
+/// of the nodes that have `answered`.
+async fn find_copy(
+    recording: &Recording,
+    lost: &NodeId,
+    at: Millis,
+    answered: &BTreeMap<NodeId, Report>,
+) -> Option<Report> {
+    let now = recording.now();
+    let age = now.saturating_sub(at);
+    let own = recording.copies.lock().find(lost, age, now);
+    if let Some(packed) = own {
+        return packed.unpack(now);
+    }
+
+    let mut calls = Vec::new();
+    for (peer, part) in answered {
+        if part.brief.offered_at.is_some() {
+            let request = move |reply| Request::Copy {
+                node: lost.clone(),
+                age,
+                reply,
+            };
+            calls.push(ask(recording.node(), peer, REPORT_TIMEOUT, request));
+        }
+    }
+    let copies = join_all(calls).await.into_iter().flatten().flatten();
+    copies.min_by_key(|packed| packed.age)?.unpack(now)
 }
 
 pub(super) async fn search(
@@ -107,7 +156,10 @@ pub(super) async fn search(
 ) -> BTreeMap<NodeId, Matches> {
     let node = recording.node();
     let own = Arc::clone(&recording.latest.borrow());
-    let mut peers = nodes_to_ask(node.id(), &own, selected);
+    // In a large cluster, the node that holds a key is usually not among the others.
+    let holders = key_holders(node, text);
+    let mut peers = BTreeSet::from_iter(nodes_to_ask(node.id(), &own, selected));
+    peers.extend(holders.iter().filter(|holder| *holder != node.id()));
     peers.retain(|peer| selected.is_none_or(|selected| selected == *peer));
     let calls = peers.into_iter().map(|peer| async move {
         let request = |reply| Request::Search(text.to_owned(), reply);
@@ -118,6 +170,20 @@ pub(super) async fn search(
     let mut found: BTreeMap<_, _> = others.into_iter().flatten().collect();
     found.insert(node.id().clone(), own);
     found
+}
+
+/// Returns the nodes on which an entity would run if `text` is its key.
+fn key_holders(node: &LocalNode, text: &str) -> Vec<NodeId> {
+    let mut holders = Vec::new();
+    for entry in Catalog::entries(node) {
+        for text in key_texts(entry.protocol, text) {
+            for key in KeyPattern::written(text).readings() {
+                let holder = slot_holder(node, entry.protocol, key);
+                holders.extend(holder.and_then(|holder| node.node_of(holder)));
+            }
+        }
+    }
+    holders
 }
 
 pub(super) async fn process(recording: &Recording, pid: &str) -> Lookup {

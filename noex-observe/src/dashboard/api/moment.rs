@@ -62,6 +62,9 @@ struct Node<'a> {
 
 #[derive(Debug, Serialize)]
 struct Lists<'a> {
+    /// The time of the lists, if they are a neighbour's copy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    copied_at: Option<Millis>,
     connections: &'a [Connection],
     processes: &'a [Process],
     tree: Vec<Branch>,
@@ -120,6 +123,7 @@ impl<'a> Moment<'a> {
                 share: brief.and_then(|brief| Some(brief.standing?.share)),
                 level,
                 lists: parts.get(&member.id).map(|part| Lists {
+                    copied_at: part.copied_at,
                     connections: &part.connections,
                     processes: &part.processes,
                     tree: trees.remove(&member.id).unwrap_or_default(),

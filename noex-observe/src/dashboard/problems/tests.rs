@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use noex_core::process::SpawnOptions;
 use noex_core::{EventKind, LocalNode, NodeId, Pid};
+use noex_durable::{Backlog, JobActivity};
 use serde_json::{Value, json};
 
 use crate::dashboard::api::moment::Moment;
@@ -15,7 +16,7 @@ use crate::dashboard::report::census::Census;
 use crate::dashboard::report::events::EventRow;
 use crate::dashboard::report::members::Member;
 use crate::dashboard::report::names::Names;
-use crate::dashboard::report::problem::Level;
+use crate::dashboard::report::problem::{Level, Problem, Subject};
 use crate::trouble::{History, Reading};
 
 fn id(node: usize) -> NodeId {
@@ -203,4 +204,31 @@ fn a_store_that_is_unavailable_is_not_also_slow() {
     let found = problems::of_node(&id(0), &report, Duration::ZERO, true, &[], &[], &[]);
     let titles = Vec::from_iter(found.iter().map(|problem| &problem.title));
     assert_eq!(titles, ["The store is unavailable"]);
+}
+
+#[test]
+fn contract_c103_jobs_that_failed_are_paused_since_their_pause() {
+    let kind = "noex.job:order.pay";
+    let mut activity = JobActivity::default();
+    activity.is_paused = true;
+    let mut backlog = Backlog::default();
+    backlog.kind = kind.to_owned();
+    backlog.waiting = 1;
+    let functions = [(kind.into(), activity)];
+    let backlog = [backlog];
+    let at = |time, before: &[Problem]| {
+        let report = Report {
+            time,
+            ..Report::default()
+        };
+        let delay = Duration::ZERO;
+        problems::of_node(&id(0), &report, delay, false, &backlog, &functions, before)
+    };
+
+    let title = "Jobs of order.pay fail".to_owned();
+    let failing = Problem::warning(Subject::Child(kind.into()), title, String::new());
+    let paused = at(60_000, &[failing]);
+    assert_eq!(paused[0].title, "Jobs of order.pay are paused");
+    assert_eq!(paused[0].since, 60_000);
+    assert_eq!(at(61_000, &paused)[0].since, 60_000);
 }

@@ -1,8 +1,9 @@
-//! What a node keeps: its latest report, and a day of history.
+//! What a node keeps: its latest report, a day of history, and its neighbours' last reports.
 
 pub(super) mod history;
 pub(super) mod timeline;
 pub(super) mod job_history;
+pub(super) mod copies;
 mod node_recording;
 mod inventory;
 

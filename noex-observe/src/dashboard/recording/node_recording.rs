@@ -12,6 +12,7 @@ use noex_placement::Holding;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 
+use super::copies::{Copies, Packed};
 use super::history::{Entry, History};
 use super::job_history::JobPoint;
 use super::timeline::Point;
@@ -43,6 +44,7 @@ pub(crate) struct Recording {
     pub(crate) briefs: Mutex<Arc<Briefs>>,
     pub(crate) points: Mutex<History<Point>>,
     pub(crate) job_points: Mutex<History<JobPoint>>,
+    pub(crate) copies: Mutex<Copies>,
     /// Allows only one request at a time to scan all processes.
     pub(crate) scans: Arc<Semaphore>,
     /// Whether an operator has set the share of this node since its start.
@@ -75,6 +77,7 @@ impl Recording {
             briefs: Mutex::default(),
             points: Mutex::new(History::new()),
             job_points: Mutex::new(History::new()),
+            copies: Mutex::default(),
             scans: Arc::new(Semaphore::new(1)),
             has_set_share: AtomicBool::new(false),
             reports: Mutex::new(History::new()),
@@ -103,10 +106,24 @@ impl Recording {
         Some(decode_value(&encoded).expect("`keep` has encoded it"))
     }
 
-    /// Adds a report to the history.
+    /// Adds a report to the history, and offers it to the neighbours.
     pub(crate) fn keep(&self, report: &Report, is_change: bool) {
-        let encoded = encode_value(report).expect("a report is plain data");
-        let value: Arc<[u8]> = compress_to_vec(&encoded, COMPRESSION).into();
+        // The neighbours have their own view of the other nodes.
+        let offered = Report {
+            members: Arc::default(),
+            briefs: Arc::default(),
+            ..report.clone()
+        };
+        let packed = Packed {
+            age: 0,
+            data: compress(&offered).into(),
+        };
+        let node = self.node();
+        let mut copies = self.copies.lock();
+        copies.add(node.id(), node.creation(), packed, report.time);
+        drop(copies);
+
+        let value: Arc<[u8]> = compress(report).into();
         self.reports.lock().push(Entry {
             time: report.time,
             is_change,
@@ -122,4 +139,9 @@ impl Recording {
     pub(crate) fn is_watched(&self) -> bool {
         self.node().uptime() < *self.watched_until.lock()
     }
+}
+
+fn compress(report: &Report) -> Vec<u8> {
+    let encoded = encode_value(report).expect("a report is plain data");
+    compress_to_vec(&encoded, COMPRESSION)
 }

@@ -55,6 +55,9 @@ pub(crate) struct Report {
     /// The names of the supervisors with dynamic children. It is empty unless a child is down.
     #[serde(skip)]
     pub(crate) dynamic_supervisors: Vec<String>,
+    /// When the report was made, if it is a neighbour's copy of it.
+    #[serde(skip)]
+    pub(crate) copied_at: Option<Millis>,
     /// All nodes of the cluster, as this node sees them. Not sent to other nodes.
     pub(crate) members: Arc<[Member]>,
     /// The latest summaries received from other nodes. Not sent to other nodes.
@@ -94,6 +97,7 @@ impl Report {
     pub(crate) fn select(&self, view: View, troubled: &[String]) -> Self {
         let mut part = Self {
             time: self.time,
+            copied_at: self.copied_at,
             brief: self.brief.clone(),
             connections: Arc::clone(&self.connections),
             ..Self::default()

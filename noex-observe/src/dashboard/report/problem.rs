@@ -19,6 +19,8 @@ pub(crate) enum Level {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Problem {
     pub(crate) level: Level,
+    /// It must name nothing but the subject, because `api/counts.rs` shows it without a token
+    /// unless the subject can be a key.
     pub(crate) title: String,
     pub(crate) text: String,
     pub(crate) since: Millis,
@@ -84,6 +86,17 @@ impl Problem {
             about: name.map(cut),
             ..self
         }
+    }
+
+    /// Whether this is the same problem as `earlier`, and so has lasted since its start. Jobs that
+    /// failed and are now paused have the same subject, but another problem.
+    pub(crate) fn continues(&self, earlier: &Self) -> bool {
+        if self.subject != earlier.subject {
+            return false;
+        }
+        // A count in the title can change. Each kind of event stands for one problem.
+        let words = |problem: &Self| problem.title.replace(|c: char| c.is_ascii_digit(), "");
+        matches!(self.subject, Subject::Events(_)) || words(self) == words(earlier)
     }
 
     pub(crate) fn explains(&self, other: &Self) -> bool {

@@ -3,6 +3,7 @@
 mod shop;
 mod terminal;
 mod page;
+mod texts;
 mod rows;
 mod retiring;
 mod giving_up;
