@@ -135,6 +135,19 @@ pub async fn set_patches(url: &str, are_on: bool) -> Result<(), StoreError> {
     postgres::set_patches(&cleaned, are_on).await
 }
 
+/// Lets the nodes continue on the database server that they use, although a standby was promoted.
+/// Returns the host of that server, or `None` if there is no promoted standby.
+///
+/// # Errors
+/// The same as [`try_open`]. The call can be repeated after an error.
+pub async fn keep_primary(url: &str) -> Result<Option<String>, StoreError> {
+    if file_of(url).is_some() {
+        return Err(StoreError::Invalid("only PostgreSQL has standbys".into()));
+    }
+    let (_written, cleaned) = database_of(url)?;
+    postgres::keep_primary(&cleaned).await
+}
+
 /// Looks up the IP addresses of the database at `url`. Returns none for a file, or after an error.
 pub async fn host_addrs(url: &str) -> Vec<IpAddr> {
     match database_of(url) {
@@ -239,7 +252,9 @@ mod postgres {
 
     use super::{Arc, Backend, IfMissing, Opener, Portable, Rows, StoreError};
     use crate::postgres::{PostgresRows, PostgresStore, check_exists};
-    pub(super) use crate::postgres::{host_addrs, migrate, set_patches, show_progress};
+    pub(super) use crate::postgres::{
+        host_addrs, keep_primary, migrate, set_patches, show_progress,
+    };
 
     pub(super) async fn open(
         written: &str,
@@ -328,6 +343,10 @@ mod postgres {
     }
 
     pub(super) fn set_patches(_url: &str, _are_on: bool) -> Ready<Result<(), StoreError>> {
+        ready(Err(missing_feature()))
+    }
+
+    pub(super) fn keep_primary(_url: &str) -> Ready<Result<Option<String>, StoreError>> {
         ready(Err(missing_feature()))
     }
 

@@ -92,6 +92,12 @@ pub trait Backend: Debug + Send + Sync + 'static {
         None
     }
 
+    /// Returns why commits and new job steps must wait, without a request. The store would accept
+    /// them, but is likely to lose them later. Leases are still renewed.
+    fn reason_to_hold(&self) -> Option<String> {
+        None
+    }
+
     /// Returns `true` if `lease` counts as lost because the store lacks commits that it has confirmed.
     fn has_gone_back(&self, _lease: LeaseId) -> bool {
         false

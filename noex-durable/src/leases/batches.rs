@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
+use std::future::ready;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -74,6 +75,17 @@ impl Lease {
             // The write finds the commit that is bad.
             Err(_) => Some(BTreeSet::new()),
         }
+    }
+
+    /// Waits while the backend has a [reason to hold](crate::backend::Backend::reason_to_hold)
+    /// commits. That is reported as an outage, but it is no [`Stall`](super::stall::Stall), so the
+    /// node keeps its lease even if a node that does not hold can write.
+    async fn until_hold_ends(&self) {
+        let check = || match self.backend().reason_to_hold() {
+            Some(reason) => ready(Err(BackendError::Unavailable(reason))),
+            None => ready(Ok(())),
+        };
+        let _only_ends_with_success = self.until_known(check).await;
     }
 
     fn is_main_batch_due(&self) -> Option<bool> {
@@ -320,6 +332,10 @@ impl Batches<'_> {
 
         let count = AtomicUsize::new(0);
         let write = || async {
+            if lease.backend().reason_to_hold().is_some() {
+                Box::pin(lease.until_hold_ends()).await;
+            }
+
             let limit = lease.write_pace.lock().limit();
             let mut size = BatchSize::default();
             let fitting = batch

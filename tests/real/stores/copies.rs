@@ -8,6 +8,7 @@ use tempfile::TempDir;
 use test_stores::wait::eventually;
 
 use crate::stores::bank::Bank;
+use crate::stores::holds::keep_primary;
 use crate::stores::neighbours::history::{dump, restore};
 
 pub(super) const STARTED: &str = "started Ok(())";
@@ -183,6 +184,7 @@ async fn contract_c95_a_second_address_is_no_copy_but_a_second_primary_is() {
     // With this write, "b" loses its lease when it reconnects to the standby.
     standby.execute("SELECT pg_promote()").await;
     standby.execute("UPDATE noex_lease SET beat = 0").await;
+    assert_eq!(keep_primary(&url), Some(0));
     add_to_all(&mut bank, &["b", "a"], 2).await;
     assert!(!bank.log("b").contains("wrong_store"));
     drop(pooler);

@@ -33,6 +33,7 @@ mod slow;
 mod ticking;
 mod two_primaries;
 mod promotions;
+mod holds;
 mod halls;
 mod memory_limit;
 mod large_values;

@@ -1,12 +1,13 @@
-//! Tests with promotions that the timelines don't put in order, or that leave the old primary running.
+//! Tests with promotions that the timelines don't put in order, or that hold no commits.
 
 use std::fs;
 
 use noex::prelude::*;
-use noex_testkit::{PostgresPair, PostgresServer, Replication, cli, free_port};
+use noex_testkit::{Cut, PostgresPair, PostgresServer, Replication, cli, free_port};
 use rustix::process::Signal;
 use test_stores::wait::eventually;
 
+use crate::observe::dashboard::TOKEN;
 use crate::stores::bank::Bank;
 use crate::stores::copies::{STARTED, add_to_all};
 use crate::stores::two_primaries::{CONTENTS, FORMER, SECOND, catch_up, settle, url_of};
@@ -14,11 +15,12 @@ use crate::stores::two_primaries::{CONTENTS, FORMER, SECOND, catch_up, settle, u
 const NEWER: &str = "event=newer_primary";
 
 /// Starts the node "a" at `url`, and sets each balance to 1. Returns its HTTP address too.
-async fn production(url: &str) -> (Bank, String) {
+pub(super) async fn production(url: &str) -> (Bank, String) {
     let mut bank = Bank::new("entity");
     let port = free_port();
     let http = format!("127.0.0.1:{}", free_port());
     let node = bank.command("a", url).port(port).advertise(port);
+    let node = node.variable("NOEX_HTTP_TOKEN", TOKEN);
     let started = bank.spawn("a", port, node.variable("NOEX_HTTP", &http));
     assert_eq!(bank.answer(started).await, STARTED);
     add_to_all(&mut bank, &["a"], 1).await;
@@ -26,10 +28,14 @@ async fn production(url: &str) -> (Bank, String) {
 }
 
 /// Waits until `noex status` shows `text`, and returns its exit code and its output.
-async fn status_with(http: &str, text: &str) -> (Option<i32>, String) {
+pub(super) async fn status_with(http: &str, text: &str) -> (Option<i32>, String) {
     let mut status = (None, String::new());
     eventually(text, async || {
-        let output = cli().args(["status", http]).output().unwrap();
+        let output = cli()
+            .args(["status", http])
+            .env("NOEX_HTTP_TOKEN", TOKEN)
+            .output()
+            .unwrap();
         let shown = String::from_utf8(output.stdout).unwrap();
         status = (output.status.code(), shown);
         status.1.contains(text)
@@ -84,22 +90,27 @@ async fn assert_node_waits(bank: &mut Bank, former: &PostgresServer, current: &m
     }
 }
 
+/// Like a point-in-time restore, the copy is in recovery, but gets no renewal of the node.
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn a_node_that_stays_on_its_primary_after_a_promotion_raises_the_alarm() {
+async fn contract_c103_a_promoted_copy_that_has_not_followed_raises_the_alarm_but_holds_nothing() {
     let pair = PostgresPair::start(Replication::Asynchronous).await;
-    let (mut bank, http) = production(&pair.url()).await;
+    noex_store::open(&pair.primary.url()).await.unwrap();
     catch_up(&pair.standby, &pair.primary).await;
+    pair.proxy.cut(Cut::All);
+    let (mut bank, http) = production(&pair.url()).await;
     pair.promote().await;
     let promoted = pair.standby.psql(CONTENTS);
 
     bank.logs("a", NEWER).await;
-    let (code, shown) = status_with(&http, "▲ Nodes may be writing to a former primary").await;
+    let (code, shown) = status_with(&http, "▲ Another database server was promoted").await;
     let label = format!(":{} (no node uses it, promoted last)", pair.standby.port);
     assert!(code == Some(0) && shown.contains(&label), "{shown}");
     add_to_all(&mut bank, &["a"], 2).await;
     assert_eq!(pair.standby.psql(CONTENTS), promoted);
-    assert!(!bank.log("a").contains("wrong_store"));
+    for text in ["wrong_store", "holding commits"] {
+        assert!(!bank.log("a").contains(text), "{text}");
+    }
 }
 
 #[tokio::test]

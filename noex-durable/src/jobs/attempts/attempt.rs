@@ -373,14 +373,16 @@ impl Attempt {
         }
     }
 
-    /// After a pause of this node, another one may have done the next step already.
+    /// After a pause of this node, another one may have done the next step already. This also waits
+    /// while the store holds commits, because it may lose the job that a step would work for.
     async fn until_lease_is_valid(&self) -> Result<(), Failure> {
         let lease = &self.0.lease;
-        if lease.is_valid() {
+        let may_continue = || lease.is_valid() && lease.backend().reason_to_hold().is_none();
+        if may_continue() {
             return Ok(());
         }
         let _storing = Storing::begin(&self.0.clock);
-        while !lease.is_valid() {
+        while !may_continue() {
             if lease.has_ended() {
                 return Err(self.fail(OVER.into()));
             }

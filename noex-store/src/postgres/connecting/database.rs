@@ -40,9 +40,19 @@ pub(crate) struct Database {
     /// When the primary has last committed a change of the lease.
     renewed: Mutex<Instant>,
     pub(super) history: Mutex<HostHistory>,
+    hold: Mutex<Option<Hold>>,
     has_warned_of_lineage: AtomicBool,
     /// Tells the pool that its connections may be in the way of a main one.
     pub(crate) needs_room: Notify,
+}
+
+/// Commits wait, because a standby was promoted while the primary still runs.
+#[derive(Debug, Clone)]
+pub(crate) struct Hold {
+    pub(super) primary_id: i64,
+    /// The names of the two hosts.
+    pub(crate) primary: String,
+    pub(crate) promoted: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,6 +73,7 @@ impl Database {
             runtime: Handle::current(),
             primary: watch::Sender::new(first.server),
             renewed: Mutex::new(Instant::now()),
+            hold: Mutex::default(),
             has_warned_of_lineage: AtomicBool::new(false),
             needs_room: Notify::new(),
         };
@@ -80,6 +91,16 @@ impl Database {
 
         let replace = |primary: &mut Server| std::mem::replace(primary, server).id != server.id;
         self.primary.send_if_modified(replace);
+    }
+
+    /// A hold ends as soon as another server is the primary.
+    pub(crate) fn hold(&self) -> Option<Hold> {
+        let hold = self.hold.lock().clone();
+        hold.filter(|hold| hold.primary_id == self.primary().id)
+    }
+
+    pub(super) fn set_hold(&self, hold: Option<Hold>) {
+        *self.hold.lock() = hold;
     }
 
     /// Records that the primary has begun or renewed the lease.

@@ -125,6 +125,10 @@ impl HostHistory {
         !is_former
     }
 
+    pub(super) const fn last_renewal(&self) -> Option<Beat> {
+        self.last_renewal
+    }
+
     /// Returns `true` if `server` is already known to be a former primary.
     pub(super) fn is_former(&self, server: &Server) -> bool {
         server.id != self.primary.id && self.hosts[server.host].former == Some(server.id)

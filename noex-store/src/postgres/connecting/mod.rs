@@ -19,4 +19,7 @@ mod pool_limit;
 pub(super) mod pool;
 pub(super) mod primary;
 pub(super) mod other_hosts;
+mod standby_history;
+mod standby_watch;
+pub(super) mod hold;
 pub(super) mod locate;

@@ -24,7 +24,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How often a successor is reported again. `noex status` shows an event for two minutes.
-const REPORT_INTERVAL: Duration = Duration::from_mins(1);
+pub(super) const REPORT_INTERVAL: Duration = Duration::from_mins(1);
 
 /// One host of the address.
 struct Host {
@@ -138,7 +138,7 @@ impl Host {
             }
             history.is_successor(&other)
         };
-        if is_successor {
+        if is_successor && self.database.hold().is_none() {
             self.report_successor(&servers);
         }
         if self.reported.as_ref() != Some(&servers) {

@@ -11,6 +11,7 @@ pub(super) mod errors;
 pub(super) mod auxiliary_sql;
 pub(super) mod search_sql;
 pub(super) mod prefetch_sql;
+pub(super) mod promotion_sql;
 pub(super) mod columns;
 pub(super) mod session;
 pub(super) mod purges;

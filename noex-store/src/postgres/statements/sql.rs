@@ -56,9 +56,17 @@ pub(crate) const GRANTS: [&str; 2] = [
     "GRANT SELECT, UPDATE ON SEQUENCE noex_number TO",
 ];
 
+/// [`SERVER`] as a literal.
+macro_rules! server {
+    () => {
+        "(extract(epoch FROM pg_postmaster_start_time()) * 1e6)::bigint"
+    };
+}
+pub(crate) use server;
+
 /// Identifies a server, by the time at which it started. A primary and a former primary have the
 /// same store id.
-pub(crate) const SERVER: &str = "(extract(epoch FROM pg_postmaster_start_time()) * 1e6)::bigint";
+pub(crate) const SERVER: &str = server!();
 
 /// Returns a row if a request of this application has been waiting for the standby for most of the
 /// shortest time-out.

@@ -26,7 +26,8 @@ use super::server_clock::ServerClock;
 use crate::open::Opener;
 use crate::postgres::connecting::channel::Channel;
 use crate::postgres::connecting::connection::{Connection, within};
-use crate::postgres::connecting::database::{Database, Role};
+use crate::postgres::connecting::database::{Database, Hold, Role};
+use crate::postgres::connecting::hold;
 use crate::postgres::connecting::locate::locate;
 use crate::postgres::connecting::other_hosts;
 use crate::postgres::connecting::pool::Pool;
@@ -156,6 +157,10 @@ impl PostgresStore {
             migrations::warn_of(&obstacle, &database.tables, schema);
         }
 
+        let mut maintenance = Vec::new();
+        if opener == Opener::Node {
+            maintenance = Box::pin(hold::start(&database, &reads)).await;
+        }
         let history: Arc<Mutex<History>> = Arc::default();
         let start = {
             let database = Arc::clone(&database);
@@ -172,8 +177,8 @@ impl PostgresStore {
                 )
             }
         };
-        let maintenance = Vitals::default().restarting("store maintenance", start);
-        let mut maintenance = vec![task::spawn_on(&Handle::current(), maintenance)];
+        let upkeep = Vitals::default().restarting("store maintenance", start);
+        maintenance.push(task::spawn_on(&Handle::current(), upkeep));
         let leases = Arc::new(channel(Some(leases), Role::Leases, RENEWAL_TIMEOUT));
         if opener == Opener::Node {
             maintenance.extend(other_hosts::spawn_checks(&database, &leases));
@@ -332,6 +337,16 @@ impl Backend for PostgresStore {
 
     fn location(&self) -> Option<Location> {
         self.locator.location()
+    }
+
+    fn reason_to_hold(&self) -> Option<String> {
+        let Hold {
+            primary, promoted, ..
+        } = self.database.hold()?;
+        Some(format!(
+            "commits are held, because {promoted} was promoted while {primary} still runs; stop \
+             one of them, or run `noex store keep-primary` to continue on {primary}"
+        ))
     }
 
     fn has_gone_back(&self, lease: LeaseId) -> bool {

@@ -6,3 +6,4 @@ mod auxiliary_copy;
 mod retiring;
 pub(super) mod manual_migration;
 pub(super) mod patch_switch;
+pub(super) mod keep_primary;
