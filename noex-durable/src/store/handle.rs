@@ -151,7 +151,10 @@ impl Store {
         kind: &str,
         after: Option<StateInfo>,
     ) -> Result<Vec<StateInfo>, StoreError> {
-        self.scan(kind, None, after).await
+        let mut page = self.scan(kind, None, after).await?;
+        // The only rows of this kind that have data are records of noex.
+        page.retain(|_| kind != CLAIMS);
+        Ok(page)
     }
 
     /// Like [`states`](Self::states), but only lists states that have an alarm set, starting with
