@@ -190,7 +190,8 @@ async fn contract_c68_auxiliary_rows_that_change_during_a_compaction_are_kept() 
         reader.log(&key).await,
         (1, round + 1, Vec::from_iter(1..=round.min(256)))
     );
-    assert_eq!(reader.log(&filler).await.1, 33);
+    // The deletion of a log leaves out one number.
+    assert_eq!(reader.log(&filler).await.1, 34);
     assert_eq!(writer.next(&filler).await.version, Version::new(3));
 }
 

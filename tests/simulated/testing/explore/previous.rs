@@ -216,6 +216,8 @@ fn the_error_of_a_call_and_a_dropped_argument_are_left_to_the_scenario() {
 fn a_release_without_a_way_back_fails_even_if_no_deployment_was_chosen() {
     let search = search(async |_| {
         Stamp::of(1).look().once().await.unwrap();
+        // The second call must not overtake the stop of the host.
+        tokio::time::sleep(std::time::Duration::from_millis(500)).await;
         Stamp::of(1).look().once().await.unwrap();
     });
     let report = failure_of(search.faults([])).unwrap();
