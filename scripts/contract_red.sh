@@ -344,7 +344,8 @@ programs_of() {
         IFS=$'\t' read -r _ package target _ <<<"$row"
         case $package/$target in
             noex-tests/real)
-                printf '%s\n' --example={test_{node,store_node,old_build,new_build},service} --bin=noex
+                printf '%s\n' --example={test_{node,store_node,old_build,new_build},service} \
+                    --example={auction,cluster} --bin=noex
                 ;;
         esac
     done
