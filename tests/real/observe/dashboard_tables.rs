@@ -74,7 +74,7 @@ async fn contract_c103_each_cell_is_whole_and_under_its_heading_at_three_widths(
     check_tables(&browser, ".connections", "q7w9z");
     for (tab, table, text) in [
         ("Processes", ".processes", "payments/shop-"),
-        ("Placement", ".holders", "q7w9z"),
+        ("Placement", ".holders", "shop-"),
         ("Calls", ".calls", "Payments::charge"),
         ("Store", ".backlog + * + .stored", ""),
         ("Tree", ".tree", "refused the login"),

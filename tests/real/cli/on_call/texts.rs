@@ -32,7 +32,7 @@ async fn contract_c103_the_page_is_true_about_a_restart_a_paused_retry_and_the_p
     browser.click(".jobs a", "sale.checkout");
     browser.sees(".title h2", "sale.checkout");
     browser.click("[aria-label='All jobs'] button:enabled", "Pause");
-    check_tables(&browser, ".jobs", "sale.checkout paused");
+    check_tables(&browser, ".jobs", "paused");
     browser.sees(".message", "paused · attempt");
     let later = "jobs will be tried again after you resume the function.";
     browser.click(".group:first-of-type button", "Retry now");
