@@ -58,8 +58,7 @@ fn contract_c103_the_auction_shows_an_outage_and_then_whether_the_bid_counted() 
     let page = Page::open(&nodes[0]);
     nodes[0].signal(Signal::STOP);
     page.bid(10);
-    page.0
-        .sees("#status:not(.good)", "the room does not answer");
+    page.0.sees("#status:not(.good)", "not responding");
     page.answers("Your bid of €10 is pending…");
     nodes[0].signal(Signal::CONT);
     page.answers("Your bid of €10 counted.");
