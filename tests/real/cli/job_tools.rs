@@ -139,7 +139,7 @@ async fn contract_c77_the_dashboard_shows_jobs_and_their_steps_as_text_and_chang
     browser.click(".choice button", "Running");
     browser.sees(".message", "Oslo");
     browser.click(".message button", "Discard");
-    browser.sees(".message", "1 owner will be told");
+    browser.sees(".message", "1\u{a0}owner will be told");
     browser.click(".message button", "Yes, discard");
     browser.sees(".bulk", "job discarded");
     browser.press("3");
