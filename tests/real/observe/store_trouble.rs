@@ -11,6 +11,7 @@ use test_stores::wait::{TIMEOUT, eventually};
 use tokio::task::{block_in_place, spawn_blocking};
 use tokio::time::sleep;
 
+use crate::observe::dashboard::TOKEN;
 use crate::shares::operator::Operator;
 use crate::stores::host::start_caller;
 
@@ -57,8 +58,10 @@ async fn start(database: &PostgresServer) -> (Node, Operator) {
     node.open_store(&database.url()).await.unwrap();
     Meter::host(()).await.unwrap();
     let address = "127.0.0.1:0".parse().unwrap();
-    let port = node.observer().await.listen(address).unwrap().port();
-    (node, Operator { port, token: "" })
+    let observer = node.observer().await;
+    let address = observer.listen_with_token(address, TOKEN.parse().unwrap());
+    let port = address.unwrap().port();
+    (node, Operator { port, token: TOKEN })
 }
 
 /// Waits until the output of `noex status` is as wanted, and returns it.
@@ -123,7 +126,8 @@ async fn entities_that_wait_for_a_locked_or_frozen_store_are_not_stuck() {
     for key in 1..4 {
         Meter::of(key).tick().unwrap();
     }
-    status_with(operator, "The store is unavailable").await;
+    let text = status_with(operator, "The store is unavailable").await;
+    assert!(text.contains("distributed children are paused"), "{text}");
     // Once the lamp is listed, the entities have waited for long enough to be listed too.
     let lamp = Lamp::start(()).name("lamp").await.unwrap();
     lamp.jam().unwrap();

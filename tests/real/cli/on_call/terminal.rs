@@ -12,12 +12,14 @@ use test_stores::wait::eventually;
 
 use super::shop::{ADDRESS, CHECKOUT, ERASED, MARKUP, NO_PRICE, Sale, SaleClient, Shop};
 use crate::cli::listing::store;
-use crate::cli::parked_tools::send;
+use crate::cli::parked_tools::{TOKEN, send};
 use crate::cli::program::{assert_fails, command, copy, file_url, noex};
 
 /// Returns the exit code and all output.
 pub(super) fn run(arguments: &[&str]) -> (i32, String) {
-    let output = tokio::task::block_in_place(|| command(arguments).output().unwrap());
+    let mut command = command(arguments);
+    command.env("NOEX_HTTP_TOKEN", TOKEN);
+    let output = tokio::task::block_in_place(|| command.output().unwrap());
     let text = String::from_utf8([output.stdout, output.stderr].concat());
     (output.status.code().unwrap(), text.unwrap())
 }
@@ -42,7 +44,7 @@ async fn sees_that_the_provider_is_down(shop: &Shop, url: &str) {
 
     let metrics = send(shop.address, "GET /metrics", "", "").await.1;
     for sample in [
-        "noex_jobs_failing{function=\"sale.mail\",step=\"send\",error=\"status 503 for request #\"} 1\n",
+        "noex_jobs_failing{function=\"sale.mail\",error=\"the dashboard has the errors\"} 1\n",
         "noex_jobs_ended_total{function=\"sale.checkout\",outcome=\"done\"} 2\n",
         "noex_job_failures_total{function=\"sale.checkout\"} 59\n",
     ] {
