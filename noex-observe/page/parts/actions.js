@@ -5,12 +5,14 @@ import { usePage } from '../data.js';
 import { capital } from '../format.js';
 import { html } from '../html.js';
 import { useEffect, useRef, useState } from '../render.js';
+import { isOfJobs } from './jobs.js';
 
 // Returns the warning before each action that interrupts the process.
-function warningsOf({ is_durable, is_supervisor }) {
+function warningsOf({ name }, { is_durable, is_supervisor }) {
   let effect = is_durable ? 'It keeps its stored state.' : 'It loses its state.';
   if (is_durable == null) effect = 'Only a durable server keeps its state.';
   if (is_supervisor) effect = 'Its children stop too, and only durable ones keep their states.';
+  if (isOfJobs(name)) effect = 'Its jobs stay in the store, but running ones are interrupted.';
   return {
     suspend: 'It takes no messages until you resume it, so calls to it can time out.',
     restart: `${effect} Some supervisors count this as a crash.`,
@@ -35,7 +37,7 @@ export function useAction(onDone) {
 }
 
 export function Actions({ process, status, is_traced, is_durable, is_supervisor, onDone }) {
-  const warnings = warningsOf({ is_durable, is_supervisor });
+  const warnings = warningsOf(process, { is_durable, is_supervisor });
   const { access, signIn } = usePage();
   const [asked, setAsked] = useState(null);
   const [act, note] = useAction(onDone);

@@ -1,7 +1,7 @@
 // Small pieces that several views use.
 
 import { nodeName, usePage } from '../data.js';
-import { count } from '../format.js';
+import { count, time } from '../format.js';
 import { html } from '../html.js';
 import { useEffect, useRef, useState } from '../render.js';
 import { adjust, go, href, toEntity, toNode } from '../route.js';
@@ -62,9 +62,6 @@ export function OwnChoice() {
 export const Empty = ({ title, children }) => html`
   <div class="empty"><h2>${title}</h2><p>${children}</p></div>`;
 
-export const SignInTo = ({ children }) => html`
-  <p><button class="button" onClick=${usePage().signIn}>${children}</button></p>`;
-
 export const Facts = ({ facts }) => html`
   <dl class="facts">
     ${Object.keys(facts).map((name) => html`<div><dt>${name}</dt><dd>${facts[name]}</dd></div>`)}
@@ -97,12 +94,35 @@ export function NodeChoice() {
     </select>`;
 }
 
-// Shows a notice if the data covers only some of the running nodes.
+// Shows a notice if the data covers only some of the running nodes, or if some of it is a copy.
 export function Coverage() {
   const running = usePage().moment.nodes.filter(({ state }) => ['up', 'silent'].includes(state));
   const listed = running.filter(({ lists }) => lists).length;
   const text = `Data of ${listed} of ${count(running.length)} nodes`;
-  return listed < running.length && html`<span class="pill">${text}</span>`;
+  return html`
+    ${listed < running.length && html`<span class="pill">${text}</span>`}
+    <${Copied} nodes=${running} />`;
+}
+
+// Names the nodes whose lists come from a neighbour, because they have ended or don't answer.
+export function Copied({ nodes }) {
+  const copied = nodes.filter(({ lists }) => lists?.copied_at);
+  const texts = copied.map(({ name, lists }) => `${name} from ${time(lists.copied_at)}`);
+  return copied.length > 0 && html`<span class="pill copied">Last lists: ${texts.join(', ')}</span>`;
+}
+
+// For the views that read the store, which has no history. It only appears under a past time.
+export function Present({ children }) {
+  const { route, moment } = usePage();
+  return (
+    route.at &&
+    html`
+    <p class="notice present warning" role="note">
+      <${Mark} level="warning" /> <b>This is the present, not ${time(moment.time)}.</b>${' '}
+      ${children ?? 'The store is not recorded.'}${' '}
+      <${Link} class="link" to=${{ at: null }}>Go live<//>
+    </p>`
+  );
 }
 
 // Returns a ref for an element, and its width, which is 0 before the first layout.

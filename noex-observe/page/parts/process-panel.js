@@ -7,7 +7,7 @@ import { useEffect, useState } from '../render.js';
 import { toProcess } from '../route.js';
 import { Actions } from './actions.js';
 import { Bar } from './chart.js';
-import { Empty, Facts, Link, NodeLink, SignInTo } from './common.js';
+import { Empty, Facts, Link, NodeLink } from './common.js';
 
 const STATUSES = {
   Waiting: 'Idle: it waits for a message.',
@@ -32,7 +32,9 @@ function Live({ pid }) {
   if (data.outcome === 'no_answer') return html`<${Empty} title="Its node does not answer" />`;
   if (data.outcome === 'ended') {
     return html`
-      <${Empty} title="This process has ended">If it was restarted, it has a new pid.<//>`;
+      <${Empty} title="This process has ended, or its node is down">
+        If it was restarted, it has a new pid.
+      <//>`;
   }
   return html`
     <${Summary} process=${data.process} node=${data.node} connections=${data.connections}>
@@ -62,7 +64,7 @@ function Past({ pid }) {
     data &&
     html`
     <${Empty} title="Not recorded at this time">
-      The process did not run, was in none of the lists, or its node has ended since.
+      The process did not run, was in none of the lists, or its node's lists are gone.
     <//>`
   );
 }
@@ -101,9 +103,8 @@ function Activity({ process, status, called, called_nodes }) {
   return html`Waits for a reply from ${commas([...links(called), ...nodes])}.`;
 }
 
-function State({ state, is_hidden, is_busy }) {
+function State({ state, is_busy }) {
   if (state != null) return html`<pre tabindex="0">${state}</pre>`;
-  if (is_hidden) return html`<${SignInTo}>Sign in to read this state<//>`;
   if (is_busy) return html`<p>The process is too busy to show its state.</p>`;
   return html`<p>Not shown. A server shows it with <code>#[noex::server(debug)]</code>.</p>`;
 }

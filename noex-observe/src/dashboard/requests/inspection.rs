@@ -270,7 +270,7 @@ impl Scan<'_> {
     }
 
     /// Returns the entities with the key `text`, and the processes with this name. A name such as
-    /// `room/lobby` also has the key `lobby`.
+    /// `room/lobby` also has the key `lobby`, unless it is one of noex's own.
     fn exact_matches(&self, text: &str) -> BTreeSet<Pid> {
         let mut found = Vec::new();
         for table in self.node.entity_tables() {
@@ -286,7 +286,8 @@ impl Scan<'_> {
         }
 
         let ending = format!("/{text}");
-        let is_meant = |name: &str| name == text || name.ends_with(&ending);
+        let is_meant =
+            |name: &str| name == text || (name.ends_with(&ending) && !name.starts_with("noex."));
         for (name, pid) in self.node.names().into_iter().chain(global_names(self.node)) {
             if is_meant(&name) {
                 found.push(pid);
