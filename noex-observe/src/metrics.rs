@@ -1,8 +1,8 @@
 //! The metrics of a node. No label contains a pid or the name of a process, so the number of time
 //! series does not grow with the load.
 //!
-//! Metrics need no token, so no label contains an error, a step's name or a child's ID either. A
-//! program can build each of these from personal data or a secret.
+//! Metrics need no token, so no label contains an error, a step's name, or the ID of a child that
+//! was added at run time. A program can build each of these from personal data or a secret.
 
 use std::any::type_name;
 use std::cmp::Reverse;
@@ -596,7 +596,7 @@ fn children_down(out: &mut Exposition, node: &LocalNode) {
     // Two children can have the same labels.
     let mut series = BTreeSet::new();
     for child in down_in_turn(node).iter().take(LABELS_MAX) {
-        let label = child_label(child.supervisor_name.as_deref(), &child.id);
+        let label = child_label(child.supervisor_name.as_deref(), &child.id, child.is_fixed);
         series.insert((label, category(child)));
     }
     for (child, error) in series {
@@ -612,7 +612,7 @@ fn children_starting(out: &mut Exposition, node: &LocalNode) {
     // Two children can have the same label. The oldest start comes first.
     let mut series = BTreeMap::new();
     for start in slow_starts(node).iter().take(LABELS_MAX) {
-        let label = child_label(start.supervisor_name.as_deref(), &start.id);
+        let label = child_label(start.supervisor_name.as_deref(), &start.id, start.is_fixed);
         series.entry(label).or_insert(start.elapsed);
     }
     for (child, elapsed) in series {
@@ -620,20 +620,26 @@ fn children_starting(out: &mut Exposition, node: &LocalNode) {
     }
 }
 
-/// Returns a label such as `feeds/#a7`, with a checksum instead of the child's ID.
+/// Returns a label such as `workers/3`, or `feeds/#a7` for a child that was added at run time.
+fn child_label(supervisor: Option<&str>, id: &str, is_fixed: bool) -> String {
+    let id = if is_fixed { id.to_owned() } else { mask(id) };
+    match supervisor {
+        Some(supervisor) => format!("{supervisor}/{id}"),
+        None => id,
+    }
+}
+
+/// Returns a checksum that stands for a child's ID.
 ///
 /// An alert needs the checksum to tell one child that stays down from several that are down in
 /// turn, so all nodes and releases must compute the same one. It has only one byte, because an ID
 /// such as an email address could be found from a longer hash by guessing.
-fn child_label(supervisor: Option<&str>, id: &str) -> String {
+fn mask(id: &str) -> String {
     let mut checksum = 0_u8;
     for byte in id.bytes() {
         checksum = checksum.wrapping_mul(31).wrapping_add(byte);
     }
-    match supervisor {
-        Some(supervisor) => format!("{supervisor}/#{checksum:02x}"),
-        None => format!("#{checksum:02x}"),
-    }
+    format!("#{checksum:02x}")
 }
 
 /// Returns a fixed text for the failure.

@@ -93,7 +93,9 @@ impl Children {
         check_name(node, &builder.name, builder.factory.is_some())?;
 
         let mut children = SortedMap::new();
+        let mut fixed = SortedSet::new();
         for spec in builder.children {
+            fixed.insert(spec.id().into());
             let item = item_of(&builder.name, spec.id());
             if let Some(child) = children.insert(item, Child::new(spec, None)) {
                 let text = format!("two children have the id `{}`", child.spec.id());
@@ -124,7 +126,7 @@ impl Children {
         Ok(Self {
             node: node.clone(),
             host,
-            outages: Outages::new(host, Some(Arc::clone(&builder.name))),
+            outages: Outages::new(host, Some(Arc::clone(&builder.name)), fixed),
             supervisor: builder.name,
             move_after: builder.move_after,
             moves_all: builder.moves_all,

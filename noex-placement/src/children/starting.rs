@@ -270,7 +270,8 @@ impl Starting {
         let new_process = || seat.lock().pid.filter(|pid| Some(*pid) != previous);
         let logged = self.log_if_slow(&mut start);
         let supervisor = Some(&*self.supervisor);
-        let watched = watch_start(node, self.host, supervisor, self.spec.id(), logged);
+        let id = self.spec.id();
+        let watched = watch_start(node, self.host, supervisor, id, !self.is_dynamic, logged);
         let outcome = match timeout(init_timeout(slow_inits), watched).await {
             Ok(result) => StartOutcome::from(result),
             Err(_elapsed) => match new_process() {

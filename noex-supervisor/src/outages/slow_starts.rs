@@ -25,6 +25,8 @@ pub struct SlowStart {
     pub supervisor_name: Option<Arc<str>>,
     /// Its id within the supervisor.
     pub id: Arc<str>,
+    /// See [`Outages::is_fixed`](super::Outages::is_fixed).
+    pub is_fixed: bool,
     /// How long it has been starting.
     pub elapsed: Duration,
 }
@@ -59,6 +61,7 @@ pub async fn watch_start<F: Future>(
     supervisor: Pid,
     supervisor_name: Option<&str>,
     id: &str,
+    is_fixed: bool,
     start: F,
 ) -> F::Output {
     let began = Instant::now();
@@ -72,6 +75,7 @@ pub async fn watch_start<F: Future>(
         supervisor,
         supervisor_name: supervisor_name.map(Arc::from),
         id: id.into(),
+        is_fixed,
         elapsed: began.elapsed(),
     };
     let _listed = Listed::new(node, slow);

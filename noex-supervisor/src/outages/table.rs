@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use noex_core::sorted::SortedMap;
+use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::{LocalNode, Pid};
 use parking_lot::Mutex;
 
@@ -23,6 +23,8 @@ pub struct DownChild {
     pub supervisor_name: Option<Arc<str>>,
     /// Its id within the supervisor.
     pub id: Arc<str>,
+    /// See [`Outages::is_fixed`].
+    pub is_fixed: bool,
     /// How it has failed last.
     pub failure: Failure,
     /// Whether the failure is a [`Failure::Start`] that was not attempted: the supervisor delays
@@ -61,6 +63,7 @@ pub fn down_children(node: &LocalNode) -> Vec<DownChild> {
                     supervisor: *supervisor,
                     supervisor_name: entry.name.clone(),
                     id: Arc::clone(id),
+                    is_fixed: entry.fixed.contains(id),
                     failure: streak.last,
                     is_delayed: streak.is_delayed,
                     error: streak.error.clone(),
@@ -87,6 +90,7 @@ pub fn last_error(node: &LocalNode, supervisor: Pid, child: &str) -> Option<(Str
 pub struct Outages {
     supervisor: Pid,
     name: Option<Arc<str>>,
+    fixed: SortedSet<Arc<str>>,
     /// `None` until the first failure, so that healthy supervisors share no lock.
     table: Option<Arc<Table>>,
 }
@@ -98,18 +102,21 @@ struct Table(Mutex<SortedMap<Pid, Entry>>);
 #[derive(Debug)]
 struct Entry {
     name: Option<Arc<str>>,
+    fixed: SortedSet<Arc<str>>,
     streaks: Streaks,
 }
 
 type Streaks = SortedMap<Arc<str>, Streak>;
 
 impl Outages {
-    /// Returns an empty record. Only a distributed supervisor has a `name`.
+    /// Returns an empty record. Only a distributed supervisor has a `name`. `fixed` has the IDs of
+    /// the children in the supervisor's builder.
     #[must_use]
-    pub const fn new(supervisor: Pid, name: Option<Arc<str>>) -> Self {
+    pub const fn new(supervisor: Pid, name: Option<Arc<str>>, fixed: SortedSet<Arc<str>>) -> Self {
         Self {
             supervisor,
             name,
+            fixed,
             table: None,
         }
     }
@@ -128,6 +135,13 @@ impl Outages {
     /// Records that the start of a child is [delayed](DownChild::is_delayed).
     pub fn delayed(&mut self, node: &LocalNode, child: &str, error: &dyn Display) {
         self.record(node, child, Failure::Start, true, error);
+    }
+
+    /// Returns `true` for a child of the supervisor's builder. The ID of a child that was added at
+    /// run time can be personal data.
+    #[must_use]
+    pub fn is_fixed(&self, child: &str) -> bool {
+        self.fixed.contains(child)
     }
 
     /// Records that a child begins to start.
@@ -180,6 +194,7 @@ impl Outages {
         let mut table = table.0.lock();
         let entry = table.entry(self.supervisor).or_insert_with(|| Entry {
             name: self.name.clone(),
+            fixed: self.fixed.clone(),
             streaks: Streaks::new(),
         });
         let mut streak = Streak::after(entry.streaks.remove(child), failure, error, now());

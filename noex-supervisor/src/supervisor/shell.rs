@@ -106,12 +106,13 @@ impl Shell {
         let branch = Branch::join(cx.node(), cx.pid(), is_static);
         machine.causes = *cx.node().extension_or_default();
         machine.loss_window = LossWindow::new(cx.node().router().silence_max());
+        let fixed = specs.iter().map(|spec| Arc::clone(&spec.id)).collect();
         let mut shell = Self {
             node: cx.node().clone(),
             pid: cx.pid(),
             machine,
             timer: MachineTimer::new(cx.node(), cx.pid()),
-            outages: Outages::new(cx.pid(), None),
+            outages: Outages::new(cx.pid(), None, fixed),
             standbys: SortedMap::new(),
             notices: Notices::default(),
             kept: SortedMap::new(),
@@ -504,9 +505,10 @@ impl Shell {
         let node = self.node.clone();
         let supervisor = self.pid;
         let id = Arc::clone(&child);
+        let is_fixed = self.outages.is_fixed(&id);
         let began = Instant::now();
         let step = async move {
-            let started = watch_start(&node, supervisor, None, &id, start).await;
+            let started = watch_start(&node, supervisor, None, &id, is_fixed, start).await;
             Done::Start(started, began.elapsed())
         };
         Waiting {

@@ -117,7 +117,9 @@ async fn contract_c96_a_child_leaves_a_node_on_which_it_keeps_failing_and_keeps_
 }
 
 #[tokio::test(start_paused = true)]
-async fn contract_c103_the_metrics_of_children_have_no_id_and_no_error() {
+async fn contract_c103_the_metrics_of_children_have_no_dynamic_id_and_no_error() {
+    // These IDs have the same checksum, so they share a series.
+    const CUSTOMERS: [&str; 2] = ["ada@example.com", "bEa@example.com"];
     let hangs = Health::Slow(secs(9_999));
     for (health, metric) in [
         (BROKEN, "noex_child_down"),
@@ -127,23 +129,73 @@ async fn contract_c103_the_metrics_of_children_have_no_id_and_no_error() {
         let observer = net.node("a").observer().await;
         let ward = Arc::<Ward>::default();
         let around = ward.shared();
-        let child = ChildSpec::new("ada@example.com", move || {
-            Fragile::start(Arc::clone(&around))
-        });
-        let supervisor = DistributedSupervisor::builder("all").child(child);
-        net.run_on("a", supervisor.start()).await.unwrap();
-        sleep(secs(1)).await;
-        ward.set(&["a"], health);
-        net.run_on("a", async { Global("all/ada@example.com").crash() })
-            .await
-            .unwrap();
+        let child = move |id: &str| {
+            let around = Arc::clone(&around);
+            ChildSpec::new(id, move || Fragile::start(Arc::clone(&around)))
+        };
+        net.run_on("a", async {
+            let fixed = DistributedSupervisor::builder("all").child(child("mailer"));
+            fixed.start().await.unwrap();
+            let dynamic = DistributedSupervisor::dynamic("feeds", move |id, (): ()| child(id));
+            dynamic.start().await.unwrap();
+            for id in CUSTOMERS {
+                let feeds = DynamicChildren::<()>::of("feeds");
+                feeds.start_child(id, ()).await.unwrap();
+            }
+            sleep(secs(30)).await;
+
+            ward.set(&["a"], health);
+            Global("all/mailer").crash().unwrap();
+            for id in CUSTOMERS {
+                Global(format!("feeds/{id}")).crash().unwrap();
+            }
+        })
+        .await;
         sleep(secs(8)).await;
 
         let metrics = observer.metrics().await;
-        let series = format!("{metric}{{child=\"all/#5b\"");
-        assert!(metrics.contains(&series), "{series}\n{metrics}");
+        assert_eq!(child_labels(&metrics, metric), ["all/mailer", "feeds/#5b"]);
         assert!(!metrics.contains("example.com") && !metrics.contains(ERROR));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c103_the_metrics_of_a_local_supervisor_only_name_the_children_of_its_builder() {
+    let hangs = Health::Slow(secs(9_999));
+    for (health, metric) in [
+        (BROKEN, "noex_child_down"),
+        (hangs, "noex_child_starting_seconds"),
+    ] {
+        for (id, label) in [("mailer", "mailer"), ("ada@example.com", "#5b")] {
+            let net = cluster(1).await;
+            let observer = net.node("a").observer().await;
+            let ward = Arc::<Ward>::default();
+            let child = |id: &'static str| {
+                let around = ward.shared();
+                ChildSpec::new(id, move || {
+                    Fragile::start(Arc::clone(&around)).name(Global(id))
+                })
+            };
+            let builder = Supervisor::builder().child(child("mailer"));
+            let supervisor = net.run_on("a", builder.start()).await.unwrap();
+            net.run_on("a", async {
+                let added = child("ada@example.com");
+                supervisor.start_child(added).await.unwrap();
+                ward.set(&["a"], health);
+                Global(id).crash().unwrap();
+            })
+            .await;
+            sleep(secs(8)).await;
+
+            assert_eq!(child_labels(&observer.metrics().await, metric), [label]);
+        }
+    }
+}
+
+/// Returns the `child` label of each series of `metric`.
+fn child_labels<'a>(metrics: &'a str, metric: &str) -> Vec<&'a str> {
+    let series = metrics.lines().filter(|line| line.starts_with(metric));
+    series.filter_map(|line| line.split('"').nth(1)).collect()
 }
 
 #[tokio::test(start_paused = true)]
