@@ -16,7 +16,7 @@ const LOSE_RESPONSE: &str = "
         throw new TypeError('Failed to fetch');
     };
     window.rival = (url, options, amount) =>
-        fetch(url, { ...options, body: JSON.stringify({ bidder: 'Bob', amount }) });";
+        fetch(url, { ...options, body: JSON.stringify({ bidder: rivalName, amount }) });";
 
 #[test]
 #[ignore = "needs Chromium"]
@@ -56,6 +56,10 @@ fn contract_c103_the_auction_refuses_a_blank_name_and_ignores_a_double_click() {
 fn contract_c103_the_auction_shows_an_outage_and_then_whether_the_bid_counted() {
     let nodes = cluster("auction", &["a"]);
     let page = Page::open(&nodes[0]);
+    // The rival is a guest who has kept the name that an earlier page has suggested.
+    let rival_name = page.0.run("bidder.value");
+    page.enter(&nodes[0], "").0.sees("#status.good", "live");
+    page.0.run(&format!("window.rivalName = {rival_name}"));
     nodes[0].signal(Signal::STOP);
     page.bid(10);
     page.0.sees("#status:not(.good)", "not responding");
