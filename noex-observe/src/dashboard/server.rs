@@ -23,7 +23,7 @@ use crate::dashboard::report::{Report, View};
 use crate::dashboard::requests::action::{self, Action, ActionError};
 use crate::dashboard::requests::inspection::{self, Inspection, Matches};
 use crate::dashboard::requests::share_state::{self, ShareState};
-use crate::dashboard::requests::store_read::{self, StoreRead};
+use crate::dashboard::requests::store_read::{StoreRead, StoreReader};
 
 const NAME: &str = "noex.dashboard";
 
@@ -88,7 +88,7 @@ pub(super) fn count_clients(node: &LocalNode, key: &Key) -> Option<usize> {
 
 pub(crate) struct DashboardServer {
     recording: Arc<Recording>,
-    store_routes: Router,
+    store_reader: StoreReader,
     tasks: Arc<Semaphore>,
 }
 
@@ -121,7 +121,7 @@ impl GenServer for DashboardServer {
         let tasks = Arc::new(Semaphore::new(TASKS_MAX));
         Ok(Self {
             recording,
-            store_routes,
+            store_reader: StoreReader::new(store_routes),
             tasks,
         })
     }
@@ -170,7 +170,12 @@ impl GenServer for DashboardServer {
                 self.reply_later(reply, share_state::apply(recording, share));
             }
             Request::ReadStore(uri, reply) => {
-                self.reply_later(reply, store_read::read(self.store_routes.clone(), uri));
+                let read = self.store_reader.clone().read(uri);
+                // The task can be detached: the reader limits the number and the time of reads.
+                // A panic only fails this call.
+                drop(task::spawn(cx.node(), async move {
+                    reply.send(read.await);
+                }));
             }
             Request::Clients { kind, key, reply } => {
                 let key = Key::new(kind, EncodedKey(key.into()));

@@ -12,6 +12,7 @@ use crate::nodes::plan::Plan;
 use crate::observe::observing::Observed;
 
 pub(crate) const TOKEN: &str = "a-token-for-tests-only";
+pub(crate) const ROUTES: &str = include_str!("../../releases/01ebedac/routes.txt");
 const LOCAL: &str = "Host: localhost";
 
 /// The heartbeats must survive the load of a browser on a small machine.
@@ -378,10 +379,27 @@ async fn no_route_shows_the_contents_of_the_store_without_the_token() {
     .await;
 }
 
+#[tokio::test]
+async fn a_node_without_a_store_passes_on_only_reads_and_only_with_the_token() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = format!("file:{}/data.redb", folder.path().display());
+    let a = Observed::start(Plan::new("a").variable("NOEX_STORE", &store));
+    a.request("/a/invoices").await;
+    let b = Observed::start(Plan::new("b").seed(&a.node.id));
+    let route = "state?kind=invoice&key=7";
+    eventually("b shows the state", async || {
+        get(&b, route).to_string().contains("<img")
+    })
+    .await;
+
+    assert_eq!(send(&b, &format!("GET /api/{route}"), LOCAL, "").0, 401);
+    let deletion = "POST /api/entity/delete?kind=invoice&id=07";
+    assert_eq!(send(&b, deletion, &signed(), "").0, 409);
+}
+
 /// A proxy that adds no header sends the same requests as a local client.
 #[tokio::test]
 async fn contract_c103_a_local_request_without_the_token_gets_counts_but_no_key_or_error() {
-    const ROUTES: &str = include_str!("../../releases/01ebedac/routes.txt");
     let a = shop("a", 1, None);
     assert_eq!(a.request("/a/odd-texts").await, "Ok(())");
     let port = a.port.to_string();

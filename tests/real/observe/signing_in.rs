@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 use crate::cli::parked_tools::send;
 use crate::cli::terminal::Terminal;
 use crate::examples::cluster::PORTS;
-use crate::observe::dashboard::{TOKEN, sign_in};
+use crate::observe::dashboard::{ROUTES, TOKEN, sign_in};
 use crate::observe::nginx::Nginx;
 
 /// Makes the requests of nginx look like local ones.
@@ -53,8 +53,10 @@ async fn contract_c103_a_generated_token_only_reads_and_needs_loopback_and_a_ter
     let search = "GET /api/search?text=a";
     assert_eq!(send(address, search, token, "").await.0, 200);
     assert_eq!(send(address, search, "", "").await.0, 401);
-    let (status, text) = send(address, "POST /api/act?pid=1", token, r#""stop""#).await;
-    assert!(status == 401 && text.contains("only reads"), "{text}");
+    for change in ROUTES.lines().filter(|route| route.starts_with("POST")) {
+        let (status, text) = send(address, change, token, "").await;
+        assert!(status == 401 && text.contains("only reads"), "{change}");
+    }
 
     let port = free_port();
     let _on_all_addresses = Terminal::run(node("0.0.0.0", port));

@@ -1,7 +1,6 @@
 //! Lets the dashboard of a node without a store read the store of another node.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::extract::{Request as HttpRequest, State};
 use axum::http::{Method, StatusCode};
@@ -12,10 +11,8 @@ use noex_durable::Store;
 
 use crate::dashboard::recording::Recording;
 use crate::dashboard::report::members::MemberState;
+use crate::dashboard::requests::store_read::READ_TIMEOUT;
 use crate::dashboard::server::{Request, ask};
-
-/// Longer than a search in the store, and shorter than an HTTP connection.
-const READ_TIMEOUT: Duration = Duration::from_secs(9);
 
 /// Returns the node whose store this node shows, unless it has one itself. The members are sorted,
 /// so successive requests go to the same node.
@@ -49,6 +46,7 @@ pub(super) async fn forward(
     if let Some(Some(answer)) = ask(recording.node(), &peer, READ_TIMEOUT, read).await {
         return answer.into_response();
     }
-    let text = format!("{name} has the store, but does not answer\n");
+    // The answer can also be too large for a message between nodes.
+    let text = format!("{name} has the store, but has sent no answer; try its own dashboard\n");
     (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
 }
