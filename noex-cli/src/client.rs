@@ -90,10 +90,11 @@ impl Client {
 
     fn body_of(&self, method: &Method, route: &str) -> Result<Vec<u8>, FetchError> {
         let token = self.token.as_deref();
-        match self.send_with(method, route, token) {
-            // Quotes around the token are a part of it on some nodes, and not on others.
+        // Quotes around the token are a part of it on some nodes, and not on others. The more likely
+        // form goes first, because a node on loopback answers a wrong token with its counts.
+        match self.send_with(method, route, token.map(clean)) {
             Err(FetchError::Denied) if token.map(clean) != token => {
-                self.send_with(method, route, token.map(clean))
+                self.send_with(method, route, token)
             }
             result => result,
         }

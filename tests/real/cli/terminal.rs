@@ -231,6 +231,10 @@ async fn contract_c72_status_tells_a_script_what_has_failed() {
 
     let counts = noex(&["status", &port]).env_clear().output();
     assert_eq!(counts.unwrap().status.code(), Some(1));
+    let quoted = noex(&["status", &port])
+        .env("NOEX_HTTP_TOKEN", format!("\"{TOKEN}\""))
+        .output();
+    assert!(String::from_utf8_lossy(&quoted.unwrap().stdout).contains(SAFE_NAME));
 
     // On all addresses, a port requires the token from local clients too.
     let observer = node.observer().await;
