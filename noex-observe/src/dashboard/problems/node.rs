@@ -116,7 +116,7 @@ pub(crate) fn of_node(
     }
 
     for problem in &mut found {
-        problem.since = match before.iter().find(|known| known.subject == problem.subject) {
+        problem.since = match before.iter().find(|known| problem.continues(known)) {
             Some(known) => known.since,
             None => report.time,
         };
@@ -292,7 +292,8 @@ fn of_store(recent: &[EventRow]) -> Problem {
         .find(|event| event.kind == kind)
         .and_then(|event| event.fields.get("error"));
     let text = format!(
-        "Durable servers and distributed children wait for it: {}",
+        "Durable servers wait for it. With PostgreSQL, distributed children are paused by \
+         default, even those that never use it, unless the lease is still renewed. Cause: {}",
         cause.map_or("no answer", String::as_str)
     );
     Problem::failure(
@@ -413,7 +414,7 @@ fn of_event(event: &EventRow, recent: &[EventRow]) -> Option<Problem> {
         EventKind::StoreWentBack => "The store went back in time",
         EventKind::ClockSkew if event.fields.contains_key("setback") => "Timers may be late",
         EventKind::WrongStore => "Two nodes have different stores",
-        EventKind::NewerPrimary => "Nodes may be writing to a former primary",
+        EventKind::NewerPrimary => "Another database server was promoted",
         EventKind::StateNotStored => "A commit was not stored",
         EventKind::NameConflict => "Two processes had the same name",
         EventKind::EntityUnavailable => "Entities were unavailable",
