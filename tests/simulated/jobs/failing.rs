@@ -295,7 +295,8 @@ async fn discarding_the_jobs_of_one_owner_disturbs_no_other_job_in_their_queue()
     assert_eq!(final_results(&net).await, [done(id)]);
     assert_eq!(attempts(id).len(), 1);
     assert!(effects(discarded).len() < 500);
-    assert_eq!(net.run_on("a", other.results()).await, Ok(Vec::new()));
+    let told = net.run_on("a", other.results()).await.unwrap();
+    assert_eq!(given_up(&told), ["an operator has discarded it"]);
 }
 
 mod old {

@@ -112,7 +112,7 @@ async fn no_step_stays_stored_after_a_discard_a_cancellation_or_a_deadline() {
     );
     sleep(HASTE).await;
     let results = final_results(&net).await;
-    assert_eq!((results.len(), given_up(&results).len()), (2, 1));
+    assert_eq!((results.len(), given_up(&results).len()), (3, 2));
     for function in ["plain", "hasty", "abortable"] {
         until_empty(&net, function).await;
     }

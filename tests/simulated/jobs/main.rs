@@ -9,7 +9,10 @@
 mod lab;
 mod running;
 mod failing;
+mod trials;
+mod discarding;
 mod outages;
+mod labels;
 mod siblings;
 mod long_jobs;
 mod large_values;

@@ -34,6 +34,7 @@ struct Schedule {
     /// The result that each job must have.
     jobs: BTreeMap<JobId, usize>,
     cancelled: BTreeSet<JobId>,
+    discarded: BTreeSet<JobId>,
     /// Whether anything has happened that may interrupt a step.
     may_repeat: bool,
     /// The residents that existed when the faults came.
@@ -64,6 +65,7 @@ async fn run(seed: u64) {
         rng: StdRng::seed_from_u64(seed),
         jobs: BTreeMap::new(),
         cancelled: BTreeSet::new(),
+        discarded: BTreeSet::new(),
         may_repeat: false,
         residents: 0,
     };
@@ -126,12 +128,12 @@ impl Schedule {
         id
     }
 
-    /// A job that is discarded before its end must have no result.
+    /// A job that is discarded before its end must have an error as its result.
     async fn discard(&mut self, function: &str, id: JobId) {
         let store = store_of(&self.net);
         let job = all_of(function).job(id);
         if store.discard_messages(&job).await.unwrap() > 0 {
-            self.jobs.remove(&id);
+            self.discarded.insert(id);
         }
     }
 
@@ -220,7 +222,12 @@ impl Schedule {
         assert!(results.keys().eq(self.jobs.keys()));
         for (id, result) in results {
             if result != Err(JobError::Cancelled) || !self.cancelled.contains(&id) {
-                assert_eq!(result, Ok(self.jobs[&id]), "{id}");
+                let expected = if self.discarded.contains(&id) {
+                    Err(JobError::GaveUp("an operator has discarded it".into()))
+                } else {
+                    Ok(self.jobs[&id])
+                };
+                assert_eq!(result, expected, "{id}");
             }
             let numbers = Vec::from_iter(runs_of(id).into_iter().map(|run| run.attempt));
             assert!(numbers.is_sorted_by(|one, next| one < next), "{id}");

@@ -208,7 +208,8 @@ async fn contract_c94_a_discarded_resident_is_interrupted_and_leaves_no_row() {
         let next = begin(&net, Solo, 0, vec![Step(secs(1))]).await;
         assert!(discarded.elapsed() < secs(2), "{:?}", discarded.elapsed());
 
-        assert_eq!(finish(&net).await, [(next, Ok(1))].into());
+        let told = Err(JobError::GaveUp("an operator has discarded it".into()));
+        assert_eq!(finish(&net).await, [(id, told), (next, Ok(1))].into());
         assert_eq!(nodes_of(id), "b");
     }
 }

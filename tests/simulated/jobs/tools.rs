@@ -8,7 +8,9 @@ use noex_durable::backend::{Key, encode_key};
 use tokio::time::sleep;
 
 use crate::lab::Function::{Limited, Plain};
-use crate::lab::{Act, LIMIT, all_of, attempts, done, final_results, laboratory, millis, secs};
+use crate::lab::{
+    Act, LIMIT, all_of, attempts, done, final_results, given_up, laboratory, millis, secs,
+};
 use crate::lab::{events, slow_step, step, store_of, submit, submit_all, until, world};
 
 async fn listed(store: &Store, filter: MessageFilter) -> Vec<WaitingMessage> {
@@ -90,7 +92,8 @@ async fn a_job_that_was_listed_before_it_began_can_be_discarded() {
         store.discard_messages(&MessageFilter::only(&row)).await,
         Ok(1)
     );
-    assert_eq!(final_results(&net).await.len(), LIMIT);
+    let results = final_results(&net).await;
+    assert_eq!((results.len(), given_up(&results).len()), (LIMIT + 1, 1));
 }
 
 #[tokio::test(start_paused = true)]
@@ -106,7 +109,9 @@ async fn a_job_that_is_started_during_a_discard_stays() {
     let all = all_of("plain");
     let (discarded, later) = tokio::join!(store.discard_messages(&all), later);
     assert_eq!(discarded, Ok(1));
-    assert_eq!(final_results(&net).await, [done(later)]);
+    let results = final_results(&net).await;
+    assert_eq!(given_up(&results).len(), 1);
+    assert_eq!(results[1..], [done(later)]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -122,6 +127,8 @@ async fn jobs_that_are_selected_by_their_status_are_parked_or_discarded_and_coun
     submit_all(&net, Limited, failing).await;
     sleep(secs(2)).await;
     assert_eq!(store.discard_messages(&all().retried()).await, Ok(2));
+    // The queue removes the rows when it tells the owner.
+    sleep(secs(2)).await;
     assert_eq!(ids_of(&listed(&store, all()).await), parked);
 
     // The jobs that take the places of the selected ones stay.

@@ -1,5 +1,7 @@
 //! How messages and timers are stored, read, scanned, listed and settled.
 
+use std::ops::Range;
+
 use noex_durable::backend::auxiliary::{
     AuxiliaryRows, DISCARDED, Message, MessageNumber, NextAttempt, Receiver, ReceiverSlot,
 };
@@ -21,6 +23,7 @@ pub(super) async fn conform(writer: &Writer<'_>) {
     a_scan_finds_each_server_and_due_once(writer).await;
     a_list_is_ordered_by_key_and_id(writer).await;
     only_a_parked_message_is_settled(writer).await;
+    a_row_with_trials_counts_as_parked(writer).await;
     the_backlog_counts_what_is_due_has_failed_or_is_parked(writer).await;
     lanes_share_a_page_and_a_read_can_begin_at_any_of_them(writer).await;
     a_long_lane_is_parked_and_retried_as_it_was(writer).await;
@@ -385,6 +388,42 @@ async fn only_a_parked_message_is_settled(writer: &Writer<'_>) {
     writer.commit(&key, set([timer.clone()])).await;
     assert!(settle(&key, &timer, RowVerdict::Retry).await);
     assert_eq!(reader.ready(&key, 1).await, ["timer", "2"]);
+}
+
+async fn a_row_with_trials_counts_as_parked(writer: &Writer<'_>) {
+    let key = key("trials", b"a");
+    let reader = writer.reader();
+    let marked = |name, failures| Message {
+        failures,
+        error: Some("parked, and retried about hourly: bäd".into()),
+        ..timer(name, FAR)
+    };
+    let unmarked = Message {
+        failures: 30,
+        ..failed(timer("e", 5), FAR)
+    };
+    let with_trials = [marked("a", 20), marked("b", 21), marked("c", 22)];
+    let others = [marked("d", 19), unmarked];
+    let all = [&with_trials[..], &others].concat();
+    writer.commit(&key, set(all.clone())).await;
+
+    let listed = reader.list("trials", true).await.into_iter();
+    assert_eq!(Vec::from_iter(listed.map(|(_, row)| row)), with_trials);
+    let backlog = &reader.backlog("trials", 0).await[0];
+    assert_eq!(
+        (backlog.parked, backlog.waiting, backlog.retried),
+        (3, 2, 2)
+    );
+
+    let rows = Vec::from_iter(all.iter().map(|row| (key.clone(), row.id.clone())));
+    let settle = |range: Range<usize>, verdict| reader.tables.settle(&rows[range], verdict);
+    assert_eq!(settle(0..1, RowVerdict::Park).await, Ok(1));
+    assert_eq!(settle(1..2, RowVerdict::Retry).await, Ok(1));
+    assert_eq!(settle(1..5, RowVerdict::Discard).await, Ok(1));
+    let [(_, left)] = &reader.list("trials", true).await[..] else {
+        panic!("only the first row is still parked");
+    };
+    assert!(left.due.is_parked() && !left.has_trials());
 }
 
 async fn the_backlog_counts_what_is_due_has_failed_or_is_parked(writer: &Writer<'_>) {

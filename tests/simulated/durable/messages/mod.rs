@@ -5,6 +5,7 @@ mod delivering;
 mod if_exists;
 mod timers;
 mod failures;
+mod trials;
 mod operating;
 mod named;
 mod warnings;
