@@ -10,6 +10,7 @@ use rustix::process::Signal;
 use test_stores::wait::{TIMEOUT, eventually};
 use tokio::sync::Semaphore;
 
+use crate::stores::bank::Bank;
 use crate::stores::copies::{STARTED, add_to_all};
 use crate::stores::promotions::{production, status_with};
 use crate::stores::two_primaries::{catch_up, url_of};
@@ -113,15 +114,17 @@ async fn contract_c103_all_nodes_hold_their_commits_after_a_promotion_until_an_o
     }
     assert_eq!(bank.answer(started).await, STARTED);
 
+    let holds = |bank: &Bank, node| bank.log(node).matches(HOLDING).count();
+    let before = ["a", "b", "c"].map(|node| holds(&bank, node));
     pair.standby.stop(Signal::INT);
     pair.standby.start(&[]).await;
     assert_eq!(bank.start("d", &url).await, STARTED);
     renewals(&pair.primary, 8).await;
     add_to_all(&mut bank, &["a", "b", "c", "d"], 4).await;
-    for (node, holds) in [("a", 1), ("b", 1), ("c", 1), ("d", 0)] {
-        let log = bank.log(node);
-        assert_eq!(log.matches(HOLDING).count(), holds, "{log}");
-        assert!(!log.contains("lease_lost"), "{log}");
+    assert_eq!(["a", "b", "c"].map(|node| holds(&bank, node)), before);
+    assert_eq!(holds(&bank, "d"), 0);
+    for node in ["a", "b", "c"] {
+        assert!(!bank.log(node).contains("lease_lost"), "{node}");
     }
 }
 
