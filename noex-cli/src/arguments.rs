@@ -132,6 +132,9 @@ pub(crate) enum Task {
         store: String,
         are_on: bool,
     },
+    KeepPrimary {
+        store: String,
+    },
 }
 
 /// Inserts the value of `NOEX_STORE` if the command takes a `STORE`, and the arguments have none.
@@ -369,6 +372,9 @@ fn task(matches: &ArgMatches) -> Result<Task, String> {
                 "patches" => Task::Patches {
                     store: required("STORE"),
                     are_on: required("SWITCH") == "on",
+                },
+                "keep-primary" => Task::KeepPrimary {
+                    store: required("STORE"),
                 },
                 "copy" => Task::Copy {
                     from: required("FROM"),

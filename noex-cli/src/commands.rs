@@ -86,6 +86,13 @@ Nodes can keep running. While patches are on, earlier releases of noex refuse to
 `off` rewrites each state in full. If the command is interrupted, run it again.
 
 Exit status: 0 on success, 2 if the store can't be changed.";
+const KEEP_PRIMARY: &str = "\
+If a standby is promoted while the old primary keeps running, nodes hold their commits. This command
+lets them continue on the old primary. Their changes are lost if that server is rewound, so make
+sure that your failover manager treats it as the leader. To use the promoted server instead, stop
+the old primary. STORE has the same format as NOEX_STORE.
+
+Exit status: 0 on success, 1 if there is no promoted standby, 2 if the store can't be changed.";
 
 pub(crate) fn command() -> Command {
     let address = Arg::new("ADDRESS").help(ADDRESS);
@@ -241,6 +248,10 @@ fn store_command() -> Command {
                 .value_parser(["on", "off"]),
         ])
         .after_help(PATCHES);
+    let keep_primary = Command::new("keep-primary")
+        .about("Let nodes continue on their database server, although a standby was promoted")
+        .arg(&store)
+        .after_help(KEEP_PRIMARY);
 
     let show = "Print stored states; with a key, also print its view, log and messages";
     Command::new("store")
@@ -283,6 +294,7 @@ fn store_command() -> Command {
             ),
             migrate,
             patches,
+            keep_primary,
         ])
 }
 

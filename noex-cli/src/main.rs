@@ -153,6 +153,7 @@ fn run() -> Result<ExitCode, Box<dyn Error>> {
             is_dry_run,
         } => store::migrate(&store, &roles, is_dry_run)?,
         Task::New(project) => output::print_line(&project.create()?)?,
+        Task::KeepPrimary { store } => return store::keep_primary(&store),
         Task::Patches { store, are_on } => store::set_patches(&store, are_on)?,
     }
     Ok(ExitCode::SUCCESS)

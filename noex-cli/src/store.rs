@@ -1,8 +1,9 @@
-//! `noex store copy`, `backup`, `migrate` and `patches`: run the command, and print its progress.
+//! `noex store copy`, `backup`, `migrate`, `patches` and `keep-primary`, and what they print.
 
 use std::cell::Cell;
 use std::error::Error;
 use std::io::{Write, stderr};
+use std::process::ExitCode;
 
 use noex_store::{CopyError, Progress, Step};
 use tokio::runtime::Builder;
@@ -59,4 +60,17 @@ pub(crate) fn set_patches(url: &str, are_on: bool) -> Result<(), Box<dyn Error>>
     let switch = if are_on { "on" } else { "off" };
     print_line(&format!("done: patches are {switch}"))?;
     Ok(())
+}
+
+pub(crate) fn keep_primary(url: &str) -> Result<ExitCode, Box<dyn Error>> {
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    let Some(host) = runtime.block_on(Box::pin(noex_store::keep_primary(url)))? else {
+        writeln!(stderr(), "nothing to do: found no promoted standby")?;
+        return Ok(ExitCode::FAILURE);
+    };
+    print_line(&format!(
+        "done: nodes continue on {host}; stop the other server, or remove it from the address, \
+         because nodes move to it if {host} fails"
+    ))?;
+    Ok(ExitCode::SUCCESS)
 }
