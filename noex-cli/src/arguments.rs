@@ -423,6 +423,8 @@ fn change(kind: String, verdict: RowVerdict, given: &ArgMatches) -> Result<Chang
         filter,
         verdict,
         is_drastic,
+        has_id: id.is_some(),
+        is_silent: verdict == RowVerdict::Discard && given.get_flag("silently"),
         is_confirmed: verdict != RowVerdict::Park && given.get_flag("yes"),
     })
 }

@@ -7,7 +7,7 @@ use crate::{children, job_settings, message_filter, share};
 const ADDRESS: &str = "\
 The HTTP address of any node: PORT, HOST:PORT or a URL. Defaults to NOEX_HTTP, or else 9464";
 const TOKEN: &str = "\
-If the node requires a token, set NOEX_HTTP_TOKEN.
+Set NOEX_HTTP_TOKEN to the token of the node. Without it, only a node on loopback shows its counts.
 To connect through a proxy, use http[s]://[USER:PASSWORD@]HOST[:PORT][/PATH]. If the URL contains a
 password, put the URL in NOEX_HTTP, because other users can see command-line arguments.
 To trust a private CA, set SSL_CERT_FILE.";
@@ -219,8 +219,12 @@ fn store_command() -> Command {
             "Allow ID and --all to select messages that are not parked, too",
         ),
         flag(
+            "silently",
+            "Don't tell the owners of discarded jobs: no `then` handler runs",
+        ),
+        flag(
             "yes",
-            "Don't ask before deleting messages selected by filters or --waiting",
+            "Don't ask before deleting all jobs, or messages selected by filters or --waiting",
         ),
     ]);
 

@@ -41,9 +41,9 @@ impl<S: GenServer> Context<S> {
     ///
     /// If the handler panics, or the message can't be decoded, the message is retried with a
     /// backoff that doubles from 1 s to 5 minutes. Later messages from the same sender wait behind
-    /// the failing message. After 20 failures, the message is *parked*: set aside until an operator
-    /// retries or discards it. A message whose handler aborts the program is parked after five
-    /// crashes.
+    /// the failing message. After 20 failures, the message is *parked*: set aside, and only tried
+    /// about hourly. A message whose handler aborts the program is parked after five crashes, and
+    /// waits until an operator retries or discards it.
     ///
     /// The number of waiting messages is unbounded, and a stuck receiver never delays a sender.
     /// Check [`backlog`](Self::backlog) to decide when to reject new work.
@@ -252,8 +252,8 @@ impl<S: GenServer> Context<S> {
     /// If a timer with this name exists, `repeat` replaces its schedule and its cast. The timer
     /// keeps its next due time if that is earlier than the first run of the new schedule. A server
     /// can therefore call `repeat` at every start, or in every handler, without skipping a run. A
-    /// timer that was parked (set aside after failures) stays parked. To restart the schedule from
-    /// now, call `unschedule` first.
+    /// timer that was parked by an operator or after crashes stays parked. To restart the schedule
+    /// from now, call `unschedule` first.
     ///
     /// Call `repeat` in the `#[continue_]` method, so that a new version of your program can change
     /// the schedule. That method runs every time the server starts, whereas `init` is skipped when

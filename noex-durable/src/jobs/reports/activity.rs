@@ -11,7 +11,7 @@ use noex_gen_server::durable::JobId;
 
 use super::ends::{Ends, GivenUp, RecentEnds};
 use super::error_group::{error_group, split_step};
-use crate::backend::{RowLane, StoredTime};
+use crate::backend::StoredTime;
 use crate::jobs::JobError;
 use crate::jobs::queue::DISCARDED;
 use crate::jobs::rows::{Effect, JobRow, Reason};
@@ -61,7 +61,6 @@ pub(crate) struct Activity {
 
 #[derive(Debug)]
 struct Failed {
-    owner: RowLane,
     error: Arc<str>,
     /// When it has last counted among the failed jobs of a period.
     counted_at: Option<StoredTime>,
@@ -120,8 +119,6 @@ pub struct Failing {
     pub step: Option<String>,
     /// The rest of its group.
     pub error: String,
-    /// Whether the jobs of several owners have it. Otherwise it can be about one person.
-    pub is_shared: bool,
 }
 
 impl Activity {
@@ -157,7 +154,7 @@ impl Activity {
                 let error = job.error.clone().unwrap_or_default();
                 let is_first = job.failures <= 1 && job.data.undecoded <= 1;
                 counts = self.handle_failure(job, error, is_first, now);
-                if !job.due.is_parked() {
+                if !job.due.is_parked() && !job.has_trials {
                     self.retried_by = self.retried_by.max(job.due.time());
                 }
             }
@@ -240,13 +237,12 @@ impl Activity {
         is_first: bool,
         now: StoredTime,
     ) -> Counts {
-        let JobRow { id, owner, .. } = job;
+        let JobRow { id, .. } = job;
         self.failed_at = now;
         if self.failed.len() >= FAILED_MAX && !self.failed.contains_key(id) {
             self.failed.pop_first();
         }
         let job = self.failed.entry(*id).or_insert_with(|| Failed {
-            owner: owner.clone(),
             error: Arc::clone(&error),
             counted_at: None,
             successes: None,
@@ -293,20 +289,16 @@ impl Activity {
                 .is_some_and(|time| newest < time + SAMPLE_TIME)
         });
 
-        let mut groups = SortedMap::<String, Vec<&RowLane>>::new();
+        let mut groups = SortedMap::<String, usize>::new();
         for job in latest.into_iter().take(SAMPLE_MAX) {
-            groups
-                .entry(error_group(&job.error))
-                .or_default()
-                .push(&job.owner);
+            *groups.entry(error_group(&job.error)).or_default() += 1;
         }
-        let largest = groups.into_iter().max_by_key(|(_, owners)| owners.len());
-        let (group, owners) = largest.unwrap_or_default();
+        let largest = groups.into_iter().max_by_key(|(_, count)| *count);
+        let (group, _count) = largest.unwrap_or_default();
         let (step, error) = split_step(&group);
         Failing {
             step: step.map(Into::into),
             error: error.into(),
-            is_shared: owners.iter().any(|owner| *owner != owners[0]),
         }
     }
 }
