@@ -326,7 +326,7 @@ fn of_backlog(kinds: &[&Backlog]) -> Option<Problem> {
     };
     let text = format!(
         "A message for the kind {} has failed too often, or an operator has parked it. Later \
-         messages of the same sender wait until you retry or discard it.",
+         messages of the same sender wait until a retry succeeds, or you discard it.",
         most.kind
     );
     let subject = Subject::Events(EventKind::MessageParked);
@@ -343,7 +343,7 @@ fn of_jobs(functions: &[&Backlog]) -> Option<Problem> {
     };
     let text = format!(
         "A job of the function {} can't go on, or an operator has parked it. Its owner gets no \
-         result until you retry it.",
+         result until a retry succeeds, or you discard it.",
         job_function_of(&most.kind)?
     );
     let subject = Subject::Events(EventKind::JobParked);
