@@ -1,6 +1,9 @@
 //! Checks `docs/contract.md`, the input of `scripts/contract_red.sh`, without building anything.
 
 use std::collections::BTreeSet;
+use std::fs;
+
+use noex_testkit::repository;
 
 use crate::files::{Files, words};
 
@@ -89,10 +92,8 @@ fn each_change_still_applies() {
         };
         assert_ne!(old, new);
 
-        let count = files
-            .0
-            .get(file)
-            .map_or(0, |text| text.matches(old).count());
+        let text = fs::read_to_string(repository().join(file)).unwrap_or_default();
+        let count = text.matches(old).count();
         if count != 1 {
             problems.push(format!("C{number}: `{old}` is in {file} {count} times"));
         }
