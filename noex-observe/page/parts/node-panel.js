@@ -44,7 +44,7 @@ export function NodePanel({ id }) {
       html`
       <p>
         There are no lists of this node. It does not answer, has no observer, or has ended since.
-        Other nodes only keep the lists of its last five minutes.
+        Other nodes only keep the lists of its last few minutes.
       </p>`
     }`;
 }

@@ -38,7 +38,7 @@ function Running({ text }) {
   const rows = answers.flatMap(([node, { exact }]) => exact.map((it) => ({ ...it, node })));
   if (rows.length === 0) {
     const total = moment.nodes.filter(({ state }) => ['up', 'silent'].includes(state)).length;
-    const where = answers.length < total && ` on the ${answers.length} of ${total} nodes asked`;
+    const where = answers.length < total && ` on the ${answers.length} of ${total} nodes searched`;
     return html`
       <p class="running">
         No running process has this key${where}.${' '}

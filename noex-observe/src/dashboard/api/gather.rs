@@ -15,9 +15,10 @@ use noex_gen_server::versions::Catalog;
 use noex_placement::slot_holder;
 use serde::{Deserialize, Serialize};
 
-use super::moment::{Moment, nodes_to_ask};
+use super::moment::{Moment, nodes_to_ask, nodes_to_recall};
 use crate::dashboard::problems::{self, summarize_known};
 use crate::dashboard::recording::Recording;
+use crate::dashboard::report::members::{Member, MemberState};
 use crate::dashboard::report::time::Millis;
 use crate::dashboard::report::{Report, View};
 use crate::dashboard::requests::action::{Action, ActionError};
@@ -66,8 +67,7 @@ pub(super) async fn moment(recording: &Recording, selection: &Selection) -> Stri
     let (_figures, known_problems) = summarize_known(node.id(), &own);
     let troubled = &problems::names(&known_problems);
 
-    let wanted = nodes_to_ask(node.id(), &own, selection.node.as_ref());
-    let mut peers = wanted.clone();
+    let mut peers = nodes_to_ask(node.id(), &own, selection.node.as_ref());
     if age.is_some() {
         let up = recording.state.cluster.connected_nodes();
         peers.retain(|peer| up.contains(peer));
@@ -92,16 +92,16 @@ pub(super) async fn moment(recording: &Recording, selection: &Selection) -> Stri
     let mut parts: BTreeMap<_, _> = join_all(calls).await.into_iter().flatten().collect();
 
     if let Some(at) = selection.at {
-        let mut missing = wanted;
-        missing.retain(|peer| !parts.contains_key(*peer));
+        let mut missing = nodes_to_recall(node.id(), &own, selection.node.as_ref());
+        missing.retain(|member| !parts.contains_key(&member.id));
         let mut searches = Vec::new();
-        for &peer in &missing {
-            searches.push(find_copy(recording, peer, at, &parts));
+        for member in &missing {
+            searches.push(find_copy(recording, &member.id, at, &parts));
         }
         let copies = join_all(searches).await;
-        for (peer, copy) in missing.into_iter().zip(copies) {
-            if let Some(report) = copy {
-                parts.insert(peer.clone(), report.select(view, troubled));
+        for (member, copy) in missing.into_iter().zip(copies) {
+            if let Some(report) = copy.filter(|report| is_of_run(report, member)) {
+                parts.insert(member.id.clone(), report.select(view, troubled));
             }
         }
 
@@ -147,6 +147,11 @@ async fn find_copy(
     }
     let copies = join_all(calls).await.into_iter().flatten().flatten();
     copies.min_by_key(|packed| packed.age)?.unpack(now)
+}
+
+/// A node keeps its id when it restarts, so the last copy can be from the run before.
+fn is_of_run(copy: &Report, member: &Member) -> bool {
+    member.state != MemberState::Up || copy.copied_at >= Some(member.since)
 }
 
 pub(super) async fn search(
@@ -221,4 +226,92 @@ pub(super) async fn act(
     ask(node, &owner, ACTION_TIMEOUT, request)
         .await
         .ok_or(ActionError::NoAnswer)?
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::Router;
+    use noex::testing::{TestCluster, cluster};
+    use noex_gen_server::GenServer;
+    use serde_json::Value;
+    use tokio::time::sleep;
+
+    use super::*;
+    use crate::dashboard::server::DashboardServer;
+    use crate::own_server::OwnServer;
+    use crate::state::State;
+
+    fn recording_of(net: &TestCluster, name: &str) -> Arc<Recording> {
+        let node = net.node(name);
+        let state = State::new(node.local().clone(), node.cluster().clone());
+        Arc::new(Recording::new(Arc::new(state)))
+    }
+
+    fn keep(recording: &Recording, mut report: Report) {
+        report.time = recording.now();
+        recording.keep(&report, false);
+    }
+
+    /// Returns whether `a` shows lists of `c`, of which only `b` has a copy. `a` has recorded `c` in
+    /// this `state`, since `age` seconds. The copy is 10 s old, and `b` may run a release that
+    /// `offers` none.
+    async fn has_lists(state: MemberState, age: Millis, offers: bool) -> bool {
+        let net = cluster(3).await;
+        let [a, b, c] = ["a", "b", "c"].map(|name| recording_of(&net, name));
+        let args = (Arc::clone(&b), Router::new());
+        let name = DashboardServer::protocol();
+        let server = OwnServer::<DashboardServer>::start(b.node(), name, args);
+        let _server = net.run_on("b", server).await.unwrap();
+
+        let lost = c.node().id();
+        keep(&c, Report::default());
+        let packed = c.copies.lock().find(lost, 0, c.now()).unwrap();
+        let creation = c.node().creation();
+        b.copies.lock().add(lost, creation, packed, b.now());
+        let mut report = Report::default();
+        report.brief.offered_at = offers.then(|| b.now());
+        keep(&b, report);
+
+        sleep(Duration::from_secs(10)).await;
+        let mut members = [&a, &b, &c].map(|it| Member::up(it.node().id().clone(), 0, 1));
+        members[2].state = state;
+        members[2].since = a.now() - age * 1_000;
+        let report = Report {
+            members: members.into(),
+            ..Report::default()
+        };
+        keep(&a, report);
+        let selection = Selection {
+            view: View::Processes,
+            at: Some(a.now()),
+            node: None,
+        };
+        net.kill("c");
+        sleep(Duration::from_secs(1)).await;
+
+        let shown: Value = serde_json::from_str(&moment(&a, &selection).await).unwrap();
+        let nodes = &shown["nodes"];
+        assert!(nodes[1]["lists"].is_object() && nodes[1]["lists"]["copied_at"].is_null());
+        nodes[2]["lists"]["copied_at"].is_u64()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn contract_c103_the_lists_of_a_killed_node_come_from_the_copy_of_another() {
+        assert!(has_lists(MemberState::Up, 20, true).await);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn contract_c103_a_node_that_fell_silent_before_its_end_has_its_last_lists() {
+        assert!(has_lists(MemberState::Silent, 5, true).await);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn contract_c103_a_restarted_node_does_not_get_the_lists_of_its_earlier_run() {
+        assert!(!has_lists(MemberState::Up, 5, true).await);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_release_that_offers_no_copies_is_not_asked_for_one() {
+        assert!(!has_lists(MemberState::Up, 20, false).await);
+    }
 }

@@ -26,6 +26,10 @@ use crate::dashboard::verdict::releases::Release;
 /// The maximum number of other nodes that are asked for their reports.
 const ASKED_MAX: usize = 23;
 
+/// The maximum number of silent nodes whose copies are looked for. Each can cost a request to all
+/// nodes that were asked.
+const SILENT_MAX: usize = 4;
+
 const EVENTS_MAX: usize = 300;
 
 /// A snapshot of the cluster at one time, with the data that a client needs for one view.
@@ -181,6 +185,23 @@ pub(crate) fn nodes_to_ask<'a>(
     });
     ids.truncate(ASKED_MAX);
     ids
+}
+
+/// Chooses the nodes whose lists a past moment shows, if need be from a copy. A node that has lost
+/// its power is silent in the moment before it is down.
+pub(crate) fn nodes_to_recall<'a>(
+    served_by: &NodeId,
+    own: &'a Report,
+    selected: Option<&NodeId>,
+) -> Vec<&'a Member> {
+    let mut members = Vec::from_iter(own.members.iter());
+    members.retain(|member| member.state == MemberState::Silent);
+    members.sort_by_key(|member| Some(&member.id) != selected);
+    members.truncate(SILENT_MAX);
+
+    let asked = nodes_to_ask(served_by, own, selected);
+    members.extend(own.members.iter().filter(|it| asked.contains(&&it.id)));
+    members
 }
 
 /// Merges the placements of several reports. Every node knows the holders of all slots, so these
