@@ -1,11 +1,13 @@
 //! Counts the durable messages in the store from time to time. Metrics and the dashboard only read
 //! the latest count, so they never wait for the store, and add no load to it.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use noex_cluster::NodeStatus;
 use noex_core::task;
-use noex_durable::{Backlog, Store};
+use noex_durable::{Backlog, JobScope, Store, job_function_of};
+use noex_gen_server::StoreError;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::state::State;
@@ -30,14 +32,16 @@ pub(crate) async fn watch(state: &State) {
         let began = Instant::now();
         // A connection that this request opens must belong to the runtime of the node.
         // After a panic, the next round counts again.
-        let counted = task::spawn(&state.node, async move { store.backlog().await }).await;
+        let counted = task::spawn(&state.node, async move { count(&store).await }).await;
         // An old count would keep an alert firing after other nodes have seen the backlog end.
-        *state.backlog.lock() = if let Ok(Ok(counted)) = counted {
+        if let Ok(Ok((counted, paused))) = counted {
             latest = with_zeros(counted, &latest);
-            Some(latest.clone())
+            *state.backlog.lock() = Some(latest.clone());
+            *state.paused.lock() = paused;
         } else {
-            None
-        };
+            *state.backlog.lock() = None;
+            state.paused.lock().clear();
+        }
         let peers = state
             .cluster
             .nodes()
@@ -47,6 +51,22 @@ pub(crate) async fn watch(state: &State) {
         let pause = pause_after(began.elapsed(), peers + 1);
         let _either_ends_the_pause = timeout(pause, state.backlog_changed.notified()).await;
     }
+}
+
+/// Returns the backlog, and the kinds of jobs that are paused. A queue only learns of a pause when a
+/// job is due, so while jobs wait for their retries, it would still call the function failing.
+async fn count(store: &Store) -> Result<(Vec<Backlog>, BTreeSet<String>), StoreError> {
+    let counted = store.backlog().await?;
+    let has_retries = |it: &Backlog| it.retried > 0 && job_function_of(&it.kind).is_some();
+    let mut paused = BTreeSet::new();
+    if counted.iter().any(has_retries) {
+        for setting in store.job_settings().await? {
+            if setting.is_paused && setting.scope == JobScope::Function {
+                paused.insert(setting.kind);
+            }
+        }
+    }
+    Ok((counted, paused))
 }
 
 fn pause_after(count_time: Duration, nodes: usize) -> Duration {

@@ -1,7 +1,7 @@
 //! `State`: the observed node, and the latest measurements of the observer.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,6 +39,8 @@ pub(crate) struct State {
     pub(crate) round_trips: Mutex<BTreeMap<NodeId, Duration>>,
     /// The durable messages in the store, or `None` unless the latest count has succeeded.
     pub(crate) backlog: Mutex<Option<Vec<Backlog>>>,
+    /// The kinds of jobs that were paused at the latest count, if any job waited for a retry.
+    pub(crate) paused: Mutex<BTreeSet<String>>,
     /// Starts the next count at once.
     pub(crate) backlog_changed: Notify,
 }
@@ -92,6 +94,7 @@ impl State {
             liveness: Liveness::default(),
             round_trips: Mutex::default(),
             backlog: Mutex::default(),
+            paused: Mutex::default(),
             backlog_changed: Notify::new(),
         }
     }
@@ -138,7 +141,15 @@ impl State {
                 .find(|known| known.kind == kind)
                 .map_or(0, |known| known.retried)
         };
-        store.job_activity(retried)
+        let mut kinds = store.job_activity(retried);
+        let paused = self.paused.lock();
+        for (kind, activity) in &mut kinds {
+            if paused.contains(&**kind) {
+                activity.is_paused = true;
+                activity.failing = None;
+            }
+        }
+        kinds
     }
 
     pub(crate) fn sessions(&self) -> Vec<Session> {

@@ -54,7 +54,8 @@ function Contents() {
   const rows = [...new Set(names.flat())].sort().map((kind) => ({
     kind,
     ...backlog?.find((it) => it.kind === kind),
-    isFailing: problemOf(kind)?.title.endsWith('fail'),
+    // The nodes learn of a pause a few seconds after the page.
+    isFailing: !controls[kind]?.function.paused && problemOf(kind)?.title.endsWith('fail'),
     figures: figuresOf(kind)?.map(withDoneRate),
     note: summaryOf(controls[kind]) || (problemOf(kind)?.title.endsWith('paused') && 'paused'),
   }));

@@ -2,12 +2,30 @@
 
 use noex_testkit::Browser;
 use tempfile::TempDir;
+use test_stores::wait::eventually;
 
 use super::shop::Shop;
-use crate::cli::parked_tools::TOKEN;
+use crate::cli::parked_tools::{TOKEN, send};
 use crate::cli::program::file_url;
 use crate::observe::dashboard::sign_in;
 use crate::observe::dashboard_tables::check_tables;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn contract_c103_a_function_is_reported_as_paused_before_any_of_its_jobs_is_due() {
+    let folder = TempDir::new().unwrap();
+    let shop = Shop::start(&file_url(&folder, "data")).await;
+    // The failed checkouts are due in an hour.
+    shop.have_a_bad_day().await;
+    let control = shop.store.job_control("sale", "checkout");
+    control.pause().await.unwrap();
+
+    let problem = "Jobs of sale.checkout are paused";
+    eventually(problem, async || {
+        let moment = send(shop.address, "GET /api/moment", TOKEN, "").await.1;
+        moment.contains(problem)
+    })
+    .await;
+}
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Chromium"]
@@ -33,6 +51,7 @@ async fn contract_c103_the_page_is_true_about_a_restart_a_paused_retry_and_the_p
     browser.sees(".title h2", "sale.checkout");
     browser.click("[aria-label='All jobs'] button:enabled", "Pause");
     check_tables(&browser, ".jobs", "paused");
+    browser.until("!pick('.jobs tr', 'sale.checkout').textContent.includes('failing')");
     browser.sees(".message", "paused · attempt");
     let later = "jobs will be tried again after you resume the function.";
     browser.click(".group:first-of-type button", "Retry now");
