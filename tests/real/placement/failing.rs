@@ -64,7 +64,7 @@ async fn contract_c96_a_child_that_is_down_is_in_the_status_the_tree_and_the_met
     let metrics = a.get("/metrics");
     let series = metrics
         .lines()
-        .find(|line| line.starts_with(r#"noex_child_down{child="all/#30""#));
+        .find(|line| line.starts_with(r#"noex_child_down{child="all/0""#));
     let category = r#"error="it fails to start; the dashboard has the error"} 1"#;
     assert!(series.unwrap().ends_with(category), "{series:?}");
     assert!(!metrics.contains("licence"));

@@ -205,7 +205,7 @@ async fn contract_c96_operators_see_how_long_a_remote_child_has_been_starting() 
     let words = format!("encoder is slow to start ({node}): It has been starting for");
     assert_eq!(tree.status_with(&words).await, 0);
     let metrics = tree.metrics().await;
-    let series = r##"noex_child_starting_seconds{child="#1c"} "##;
+    let series = r#"noex_child_starting_seconds{child="encoder"} "#;
     let seconds = metrics.lines().find_map(|line| line.strip_prefix(series));
     assert!(seconds.unwrap().parse::<u64>().unwrap() >= 5);
     assert!(!metrics.contains("noex_child_down{"));
