@@ -256,7 +256,8 @@ kinds! {
     /// A server has no handler for a linked process's failure, or for a message from one of its own
     /// timers.
     InfoUnhandled = "info_unhandled",
-    /// Another database server was promoted, but this node still writes to the earlier primary.
+    /// Another database server was promoted, and this node writes to the earlier primary, or holds
+    /// its commits.
     NewerPrimary = "newer_primary",
     /// A server exited abnormally, and no supervisor, host or `Exit` handler took the exit.
     ExitUnhandled = "exit_unhandled",
