@@ -60,9 +60,9 @@ impl Precaution {
         let has_crashed = row.error.as_deref() == Some(UNFINISHED);
         if has_crashed && row.failures >= FAILURES_MAX {
             Self::Park
-        } else if row.has_trials() && row.cause() == Some(UNFINISHED) {
-            Self::Suspect(Company::None)
-        } else if has_crashed && row.failures + CRASH_FAILURES >= FAILURES_MAX {
+        } else if (row.has_trials() && row.cause() == Some(UNFINISHED))
+            || (has_crashed && row.failures + CRASH_FAILURES >= FAILURES_MAX)
+        {
             Self::Suspect(Company::None)
         } else if has_crashed && row.failures >= 2 * CRASH_FAILURES {
             Self::Suspect(Company::LessSuspect)
@@ -179,7 +179,12 @@ pub(crate) fn backoff(earlier: u32) -> Duration {
 /// Shortens the cause of a failure. PostgreSQL refuses a text with a zero byte.
 pub(crate) fn stored_cause(cause: &str) -> Arc<str> {
     let cause = &cause[..cause.floor_char_boundary(ERROR_BYTES_MAX)];
-    cause.replace('\0', " ").into()
+    let mut cause = cause.replace('\0', " ");
+    if cause.starts_with(stored!(trial_mark)) {
+        // A user's error must not make its row count as parked.
+        cause.insert(0, ' ');
+    }
+    cause.into()
 }
 
 #[cfg(test)]
@@ -285,6 +290,16 @@ mod tests {
         let begun_alone = before_attempt(begun, StoredTime::ZERO);
         assert_eq!(Precaution::for_row(&begun_alone, true), Precaution::Park);
         assert!(!after_crashes(begun_alone).has_trials());
+    }
+
+    #[test]
+    fn a_cause_that_looks_like_the_mark_parks_nothing() {
+        let failed = Message {
+            failures: 30,
+            error: Some(stored_cause(&with_trial_mark("down"))),
+            ..row(1, 1, 0)
+        };
+        assert!(!failed.is_parked());
     }
 
     #[test]

@@ -62,6 +62,13 @@ impl Stamp {
         decode_value(receipt.reply.as_deref()?).ok()
     }
 
+    /// Returns `true` if the job with this stamp, which is stored `since` this time, is certainly older
+    /// than a stored `birth`. After a partial restore, a later job can have a lower stamp.
+    pub(crate) fn precedes(self, since: StoredTime, birth: &Receipt) -> bool {
+        Self::of_birth(birth).is_some_and(|birth| self < birth)
+            && since + BIRTH_TIME <= birth.expires
+    }
+
     /// Returns the receipt that stores this as the birth of an entity.
     pub(crate) fn to_birth(self, now: StoredTime) -> Receipt {
         Receipt {

@@ -14,6 +14,7 @@ mod message_filter;
 mod selection;
 mod picked;
 mod job_search;
+mod predecessors;
 mod job_info;
 mod waiting;
 mod listing;

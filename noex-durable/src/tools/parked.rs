@@ -7,11 +7,11 @@ use noex_gen_server::Every;
 use noex_gen_server::durable::{schedule_of, stored_cast_of};
 use serde::Deserialize;
 
+use super::message_filter::MessageFilter;
 use super::shown::Shown;
 use crate::backend::auxiliary::{Message, MessageId};
 use crate::backend::auxiliary_tables::{MessageList, RowVerdict};
 use crate::backend::{Key, StoreError};
-use crate::jobs::verdict_to_discard;
 use crate::messages::{MessageSource, ServerId, awaits_release};
 use crate::store::Store;
 
@@ -43,8 +43,6 @@ pub struct ParkedMessage {
     pub every: Option<Every>,
     #[doc(hidden)]
     pub id: MessageId,
-    /// How it is discarded.
-    removal: RowVerdict,
 }
 
 impl Store {
@@ -110,7 +108,12 @@ impl Store {
     /// Returns [`StoreError::Unavailable`] if the store does not answer. The operation may still
     /// have taken effect.
     pub async fn discard(&self, message: &ParkedMessage) -> Result<bool, StoreError> {
-        self.settle(message, message.removal).await
+        let Some(id) = message.id.job_id() else {
+            return self.settle(message, RowVerdict::Discard).await;
+        };
+        // A trial may have given the job another row since it was listed.
+        let job = MessageFilter::new(&message.receiver.kind).job(id).parked();
+        Ok(self.discard_messages(&job).await? > 0)
     }
 
     async fn settle(
@@ -145,7 +148,6 @@ impl ParkedMessage {
             // Damaged data is shown in `cast`.
             every: schedule_of(&message.data).unwrap_or_default(),
             id: message.id.clone(),
-            removal: verdict_to_discard(message),
         }
     }
 }

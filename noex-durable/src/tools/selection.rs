@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use noex_core::id::EncodedKey;
 use noex_core::runtime::sleep;
+use noex_core::sorted::SortedSet;
 use tokio::time::Instant;
 
 use super::job_groups::JobGroups;
@@ -17,6 +18,7 @@ use super::key_pattern::KeyPattern;
 use super::listing::Listed;
 use super::message_filter::MessageFilter;
 use super::picked::{Identity, Picked};
+use super::predecessors::jobs_of_predecessors;
 use crate::backend::auxiliary::Message;
 use crate::backend::auxiliary_tables::{AuxiliaryTables, MessageList, PARK_DELAY, RowVerdict};
 use crate::backend::{Key, MessageRef, Stage, StoreError, StoredTime};
@@ -193,7 +195,8 @@ impl<'a> Selection<'a> {
             }
             let pass = self.apply(RowVerdict::Discard).await?;
             removed += pass.changed;
-            if pass.changed == pass.found {
+            let may_have_missed = !needs_parking && pass.found > 0 && self.has_moving_jobs();
+            if pass.changed == pass.found && !may_have_missed {
                 break;
             }
         }
@@ -278,20 +281,34 @@ impl<'a> Selection<'a> {
         let mut pass = Pass::default();
         let mut picked = Vec::new();
         let mut has_given_up = false;
+        let is_removed = verdict == RowVerdict::Discard;
+        let tells_owners = is_removed && self.tells_owners;
         let mut pages = self.pages(None);
         while let Some(page) = pages.next().await? {
             let mut rows = Vec::new();
             let mut given_up = Vec::new();
+            let ownerless = if tells_owners {
+                jobs_of_predecessors(self.tables, &page).await?
+            } else {
+                SortedSet::new()
+            };
             for (receiver, message) in page {
                 // Such a row can also move to a later page of this pass.
                 if is_discarded(&message) && (has_given_up || self.has_given_up) {
                     continue;
                 }
-                let is_removed = verdict == RowVerdict::Discard;
-                let needs_queue = is_removed
-                    && self.tells_owners
-                    && verdict_to_discard(&message) == RowVerdict::GiveUp;
+                let needs_queue = tells_owners
+                    && verdict_to_discard(&message) == RowVerdict::GiveUp
+                    && !ownerless.contains(&message.id);
                 if is_removed && !needs_queue && may_have_series(&message) {
+                    // A trial must not go on without its steps.
+                    let row = [(receiver.clone(), message.id.clone())];
+                    if message.has_trials()
+                        && self.tables.settle(&row, RowVerdict::Park).await? == 0
+                    {
+                        pass.found += 1;
+                        continue;
+                    }
                     remove_series(self.tables, &receiver, &message.id).await?;
                 }
                 if self.filter.excludes_parked() {

@@ -53,3 +53,14 @@ async fn contract_c103_a_discard_does_not_create_a_deleted_owner_again() {
     net.run_on("a", delivered()).await;
     assert!(store.read::<Lab>(0_u64).await.unwrap().is_none());
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_owner_of_a_discarded_job_is_told_during_a_pause() {
+    let net = laboratory(0, &["b"]).await;
+    let store = store_of(&net);
+    store.job_control("lab", "plain").pause().await.unwrap();
+    submit(&net, Plain, vec![Act::Hang]).await;
+
+    assert_eq!(store.discard_messages(&all_of("plain")).await, Ok(1));
+    assert_eq!(given_up(&final_results(&net).await).len(), 1);
+}

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use noex::job::{Failure, Job, JobError, JobId};
 use noex::prelude::*;
+use noex::store::MessageFilter;
 use noex::testing::{TestCluster, cluster, delivered};
 use noex_core::EventKind;
 use tokio::time::sleep;
@@ -46,7 +47,8 @@ impl Chat {
 
     #[cast]
     fn thought(&mut self, _id: JobId, result: Result<String, JobError>) {
-        self.answers.push(result.unwrap());
+        self.answers
+            .push(result.unwrap_or_else(|error| error.to_string()));
     }
 }
 
@@ -90,6 +92,19 @@ async fn contract_c102_an_entity_that_is_created_again_gets_only_the_results_of_
     ask(&net, "hello", secs(10)).await;
     assert_eq!(final_answers(&net).await, ["hello"]);
     assert_eq!(events(&net, "b", EventKind::JobResultDropped), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c103_an_entity_that_is_created_again_is_only_told_of_its_own_discarded_jobs() {
+    let net = service().await;
+    ask(&net, "secret", secs(500)).await;
+    erase(&net).await;
+    ask(&net, "hello", secs(500)).await;
+
+    let jobs = MessageFilter::jobs("chat", "think");
+    assert_eq!(store_of(&net).discard_messages(&jobs).await, Ok(2));
+    let told = "the job has given up: an operator has discarded it";
+    assert_eq!(final_answers(&net).await, [told]);
 }
 
 #[tokio::test(start_paused = true)]

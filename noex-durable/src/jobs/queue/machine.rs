@@ -764,7 +764,7 @@ impl Queue {
         } else if let Some(setback) = job.obstacle(&self.setup.options, self.setup.started, now) {
             self.commit
                 .set_back(row.row_id, setback, Reason::Failure, now);
-        } else if row.state().is_forced()
+        } else if (row.state().is_forced() || job.is_trial_overdue(now))
             && let Some(time) = self.limits.pace_retried(now)
         {
             let effect = Effect::put_back(job.again_at(NextAttempt::at(time)));

@@ -426,6 +426,28 @@ fn only_current_controls_end_a_job_that_an_operator_has_retried() {
 }
 
 #[test]
+fn contract_c103_overdue_trials_do_not_begin_together() {
+    let parked = |number| JobRow {
+        failures: 20,
+        error: Some("down".into()),
+        has_trials: true,
+        ..job(number).begun_at(400).again_at(NextAttempt::at(NOW))
+    };
+    let stored = Vec::from_iter((0..200).map(|number| parked(number).encode()));
+    let counts = |lateness| {
+        let mut rig = Rig::new(JobOptions {
+            limit: Some(500),
+            ..OPTIONS
+        });
+        rig.now = NOW + lateness;
+        let effects = rig.read(&stored);
+        ["begin", "keep"].map(|verb| effects.matches(verb).count())
+    };
+    assert_eq!(counts(Duration::from_secs(1)), [200, 0]);
+    assert_eq!(counts(Duration::from_hours(1)), [100, 100]);
+}
+
+#[test]
 fn a_queue_looks_beyond_a_full_page_only_once_a_job_can_begin() {
     let retry = |number| job(number).begun_at(400).again_at(NextAttempt::at(NOW));
     let full_page = Vec::from_iter((0..=u8::MAX).map(|number| retry(number).encode()));

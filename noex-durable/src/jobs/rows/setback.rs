@@ -22,6 +22,9 @@ const DELAY_MAX: Duration = STANDSTILL_MAX.saturating_add(Duration::from_millis(
 /// How long a job that chooses its delays may fail. The usual delays take about as long.
 const PATIENCE: Duration = Duration::from_hours(1);
 
+/// A trial that is later than this has waited with all others of its function, as in a pause.
+const LATENESS_MAX: Duration = Duration::from_mins(1);
+
 /// The last attempt begins between once and twice this time before the deadline.
 const LAST_CHANCE: Duration = Duration::from_secs(1);
 
@@ -96,6 +99,11 @@ impl JobRow {
         let has_had_its_chance =
             self.data.delay.is_some() && !is_over(self.since, options, started);
         is_over(self.since, options, now) && (self.stage == Stage::New || has_had_its_chance)
+    }
+
+    /// Returns `true` if the job is parked, and has missed the time of its trial.
+    pub(crate) fn is_trial_overdue(&self, now: StoredTime) -> bool {
+        self.has_trials && self.due.has_time() && now.duration_since(self.due.time()) > LATENESS_MAX
     }
 
     /// Returns what happens to the job instead of an attempt, if anything.
