@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, SystemTime};
 
 use noex::prelude::*;
-use noex::store::{MessageSource, Store};
+use noex::store::{MessageFilter, MessageSource, Store};
 use tokio::time::{sleep, timeout};
 
 use super::stored::{FAR_FUTURE, TIMEOUT};
@@ -141,7 +141,11 @@ async fn write_parked() -> Outcome {
     post("discarded", "parked").await?;
     post("discarded", "after the parked one").await?;
     let store = Store::current()?;
-    wait_until(async || Ok(store.parked(INBOX, None).await?.len() == 2)).await
+    wait_until(async || Ok(store.parked(INBOX, None).await?.len() == 2)).await?;
+    // Otherwise their trials would be overdue, and the first node of a check would handle them.
+    let parked = MessageFilter::new(INBOX).parked();
+    assert_eq!(store.park_messages(&parked).await?, 2);
+    Ok(())
 }
 
 async fn write_failed() -> Outcome {
