@@ -104,6 +104,11 @@ async fn contract_c103_all_nodes_hold_their_commits_after_a_promotion_until_an_o
     let late = bank.command("c", &url).port(port).advertise(port);
     let started = bank.spawn("c", port, late.seed_ports([bank.port("a")]));
     bank.logs("c", HOLDING).await;
+
+    // The row is this old after the primary has stalled.
+    let age = "UPDATE noex_state SET data = int8send(0::bigint) || substr(data, 9) \
+        WHERE position('promotion/' IN key) = 2";
+    pair.primary.execute(age).await;
     renewals(&pair.primary, 12).await;
     assert_eq!(pair.primary.psql(STATES), states);
 

@@ -50,6 +50,10 @@ pub(crate) struct Database {
 #[derive(Debug, Clone)]
 pub(crate) struct Hold {
     pub(super) primary_id: i64,
+    /// The key of the promotion's row.
+    pub(super) key: Vec<u8>,
+    /// How many successive reads have found that no node has seen the promoted server lately.
+    pub(super) stale_reads: u32,
     /// The names of the two hosts.
     pub(crate) primary: String,
     pub(crate) promoted: String,

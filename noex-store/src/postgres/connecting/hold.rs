@@ -17,6 +17,10 @@ use crate::postgres::statements::promotion_sql;
 
 const READ_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How many reads of a stale row a hold outlasts. The row also goes stale while the primary stalls or
+/// the nodes are paused, and they then need time to log in at the promoted server and refresh it.
+const STALE_READS_MAX: u32 = 4;
+
 /// Starts the tasks that watch the hosts and follow the promotions, if there are several hosts.
 /// Returns when the node knows of a hold that has already begun.
 pub(crate) async fn start(database: &Arc<Database>, channel: &Arc<Channel>) -> Vec<JoinHandle<()>> {
@@ -68,12 +72,25 @@ async fn update(database: &Database, channel: &Channel) {
     let Ok(rows) = channel.try_execute(&promotion_sql::CURRENT, &[]).await else {
         return;
     };
-    let hold = rows.first().map(|row| Hold {
+    let open = Vec::from_iter(rows.iter().map(|row| Hold {
         primary_id: row.get(0),
+        key: row.get(1),
+        stale_reads: u32::from(!row.get::<_, bool>(3)),
         primary: database.address.host_name(database.primary().host),
-        promoted: String::from_utf8_lossy(row.get(1)).into_owned(),
-    });
-    database.set_hold(hold);
+        promoted: String::from_utf8_lossy(row.get(2)).into_owned(),
+    }));
+    database.set_hold(next_hold(database.hold(), &open));
+}
+
+/// Returns what follows the `last` hold after a read has found these `open` promotions.
+fn next_hold(last: Option<Hold>, open: &[Hold]) -> Option<Hold> {
+    if let Some(fresh) = open.iter().find(|hold| hold.stale_reads == 0) {
+        return Some(fresh.clone());
+    }
+    let mut last = last?;
+    last.stale_reads += 1;
+    let is_open = open.iter().any(|hold| hold.key == last.key);
+    (is_open && last.stale_reads <= STALE_READS_MAX).then_some(last)
 }
 
 fn report_hold(hold: &Hold) {
@@ -90,4 +107,39 @@ fn report_hold(hold: &Hold) {
          primary still runs; stop one of the two servers, or run `noex store keep-primary` to \
          continue on the earlier one"
     );
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn row(key: u8, is_fresh: bool) -> Hold {
+        Hold {
+            primary_id: 1,
+            key: vec![key],
+            stale_reads: u32::from(!is_fresh),
+            primary: "db1".into(),
+            promoted: "db2".into(),
+        }
+    }
+
+    #[test]
+    fn a_hold_only_ends_if_its_row_stays_stale() {
+        let mut hold = None;
+        for _ in 0..2 {
+            hold = next_hold(hold, &[row(1, false), row(2, true)]);
+            for _ in 0..STALE_READS_MAX {
+                hold = next_hold(hold, &[row(1, false), row(2, false)]);
+                assert!(hold.is_some());
+            }
+        }
+        assert!(next_hold(hold, &[row(2, false)]).is_none());
+    }
+
+    #[test]
+    fn a_stale_row_begins_no_hold_and_prolongs_none_that_was_dismissed() {
+        for last in [None, Some(row(2, true))] {
+            assert!(next_hold(last, &[row(1, false)]).is_none());
+        }
+    }
 }

@@ -114,18 +114,18 @@ pub(crate) static DISMISS_ALL: Statement<'_> = Statement {
     types: &[],
 };
 
-/// Returns the ID of this server, and the host of each open promotion that a node has seen in the
-/// last 5 s. The upper bound is for a clock that was set back.
+/// Returns a row for each open promotion: the ID of this server, the key, the host, and whether a
+/// node has seen that host in the last 5 s. The upper bound is for a clock that was set back.
 pub(crate) static CURRENT: Statement<'_> = Statement {
     text: concat!(
         "SELECT ",
         server!(),
-        ", substr(data, 9) FROM {schema}.noex_state WHERE {guard} AND ",
-        is_open!(),
-        " AND data BETWEEN ",
+        ", key, substr(data, 9), data BETWEEN ",
         time!(-5),
         " AND ",
         time!(5),
+        " FROM {schema}.noex_state WHERE {guard} AND ",
+        is_open!(),
         " ORDER BY key"
     ),
     types: &[],
