@@ -433,7 +433,11 @@ fn of_event(event: &EventRow, recent: &[EventRow]) -> Option<Problem> {
         text = format!("{text}: {}", event.field("reason"));
     }
     if event.kind == EventKind::NewerPrimary {
-        text = format!("{text}: {}", event.field("servers"));
+        // An event stays listed for minutes, and its advice would then stop the only server.
+        text = format!(
+            "{text}: {}. If one of these servers has stopped since, leave the other one running.",
+            event.field("servers")
+        );
     }
     if event.kind == EventKind::SupervisorGaveUp {
         let reason = event.field("reason").trim_start_matches("shutdown: ");
