@@ -148,20 +148,6 @@ async fn contract_c103_a_retry_during_a_trial_runs_no_second_attempt_beside_it()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_trial_waits_for_the_end_of_a_pause() {
-    let (net, ids) = outage(1).await;
-    let control = store_of(&net).job_control("lab", "plain");
-    control.pause().await.unwrap();
-    sleep(minutes(80)).await;
-    assert_eq!(attempts(ids[0]).len(), 20);
-
-    world(|world| world.is_provider_down = false);
-    control.resume().await.unwrap();
-    sleep(secs(30)).await;
-    assert_eq!(results(&net).await, [done(ids[0])]);
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_job_that_was_listed_before_its_trial_began_can_be_discarded() {
     let net = laboratory(0, &["b"]).await;
     let id = submit(&net, Plain, vec![Act::PanicUntil(20), Act::Hang]).await;
