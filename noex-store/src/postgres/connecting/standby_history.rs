@@ -77,8 +77,9 @@ impl StandbyHistory {
             return None;
         }
 
-        let before = self.leases.replace(leases.clone())?;
-        self.is_used |= LeaseActivity::between(&before, &leases) != LeaseActivity::Idle;
+        let before = self.leases.take();
+        let leases = self.leases.insert(leases);
+        self.is_used |= LeaseActivity::between(&before?, leases) != LeaseActivity::Idle;
         Some(if self.is_used {
             Finding::Used
         } else if self.origin == Origin::Standby {
