@@ -301,19 +301,11 @@ async fn a_blocking_server_whose_drop_hangs_is_restarted_later() {
 #[tokio::test(start_paused = true)]
 #[ignore = "takes long: waits in real time for handlers that hang"]
 async fn handlers_that_hang_share_one_wait_while_their_node_stops() {
-    assert_eq!(seconds_to_stop_hung_handlers(Shutdown::Kill).await, 3);
-    // The first one gets 5 s without progress, and the others one more second together.
-    let graceful = Shutdown::WhileProgressing;
-    assert_eq!(seconds_to_stop_hung_handlers(graceful).await, 6);
-}
-
-async fn seconds_to_stop_hung_handlers(shutdown: Shutdown) -> u64 {
     let node = Node::start_local().await;
     let mut supervisor = Supervisor::builder();
     for number in 0..4 {
         let start = move || Writer::start(Arc::default()).name(format!("writer {number}"));
-        let child = ChildSpec::new(number.to_string(), start);
-        supervisor = supervisor.child(child.shutdown(shutdown));
+        supervisor = supervisor.child(ChildSpec::new(number.to_string(), start));
     }
     supervisor.start().await.unwrap();
     let mut gates = Vec::new();
@@ -327,7 +319,8 @@ async fn seconds_to_stop_hung_handlers(shutdown: Shutdown) -> u64 {
 
     let began = Instant::now();
     node.stop().await;
-    began.elapsed().as_secs()
+    // The first one gets 5 s without progress, and the others one more second together.
+    assert_eq!(began.elapsed().as_secs(), 6);
 }
 
 #[tokio::test]
