@@ -1,7 +1,8 @@
-//! Finds the jobs of *predecessors*, which are deleted entities whose key has a new entity.
+//! Finds the jobs of entities that were deleted, and then created again under the same key. The
+//! deleted entity is the *predecessor* of the new one.
 //!
-//! An entity recognizes the result of such a job by its stamp. A discarded job loses that with its
-//! data, so the tool has to decide.
+//! An entity ignores the result of such a job, which it recognizes by the job's stamp. Discarding a
+//! job erases that stamp, so the tool compares it first.
 
 use noex_core::sorted::SortedSet;
 

@@ -22,7 +22,7 @@ const DELAY_MAX: Duration = STANDSTILL_MAX.saturating_add(Duration::from_millis(
 /// How long a job that chooses its delays may fail. The usual delays take about as long.
 const PATIENCE: Duration = Duration::from_hours(1);
 
-/// A trial that is later than this has waited with all others of its function, as in a pause.
+/// Trials that are later than this, as after a pause, begin at a limited rate.
 const LATENESS_MAX: Duration = Duration::from_mins(1);
 
 /// The last attempt begins between once and twice this time before the deadline.
