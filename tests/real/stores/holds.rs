@@ -65,8 +65,12 @@ async fn promote_watched(pair: &PostgresPair) {
     // Behind a pooler, each statement of the node ends with a `COMMIT`.
     let watching = "pg_stat_activity WHERE pid <> pg_backend_pid() \
         AND (query LIKE '%beat FROM%noex_lease%' OR query = 'COMMIT')";
+    // A check fails until the standby has the tables.
+    catch_up(&pair.standby, &pair.primary).await;
     wait_for_rows(&pair.standby, watching).await;
-    renewals(&pair.primary, 1).await;
+    // That query may be a failed check. The next one has to precede a renewal, and the standby has
+    // to replay that renewal.
+    renewals(&pair.primary, 3).await;
     catch_up(&pair.standby, &pair.primary).await;
     pair.promote().await;
 }
