@@ -4,6 +4,7 @@ use std::fmt;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use tokio::task::coop::{has_budget_remaining, poll_proceed};
 
@@ -219,12 +220,17 @@ impl<M: Send + 'static> Inbox<M> {
                 return Poll::Ready(None);
             }
         }
-        if poll_time_slice(&mut self.time_slice, &process.header, cx).is_pending() {
-            turns.handle_pause();
+        if self.time_slice.should_check_clock()
+            && let Some(length) = end_time_slice(&mut self.time_slice, process.node(), cx)
+        {
+            turns.handle_slice_end(length);
             return Poll::Pending;
         }
 
         let is_stop_queued = header.is_stop_queued();
+        if turns.owes_time() {
+            turns.handle_time(self.measure_next(process.node()), is_stop_queued);
+        }
         let is_mailbox_first = turns.is_mailbox_first();
         if is_mailbox_first {
             // Events may spend none of tokio's budget, and a paused clock ends no time slice.
@@ -233,6 +239,7 @@ impl<M: Send + 'static> Inbox<M> {
             if self.poll_item(process, place, cx).is_ready() {
                 return Poll::Ready(None);
             }
+            turns.handle_no_message();
         }
 
         let had_budget = has_budget_remaining();
@@ -243,6 +250,9 @@ impl<M: Send + 'static> Inbox<M> {
                 trace_event(process);
             }
             return Poll::Ready(Some(event));
+        }
+        if had_budget {
+            turns.handle_no_event();
         }
 
         if !is_mailbox_first {
@@ -259,6 +269,34 @@ impl<M: Send + 'static> Inbox<M> {
         }
         self.time_slice.end();
         Poll::Pending
+    }
+
+    /// Like [`poll_beside_events`](Self::poll_beside_events), while the queued items must stay in
+    /// the mailbox. Returns `None` if `place` has an urgent request.
+    #[doc(hidden)]
+    pub fn poll_only_events<E>(
+        &mut self,
+        process: &Process<M>,
+        place: &mut Option<Incoming<M>>,
+        poll_event: impl FnOnce(&mut Context<'_>) -> Poll<E>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<E>> {
+        let mailbox = process.mailbox().as_any();
+        let left = self.batch.len();
+        if let Some(urgent) = ready!(poll_control(&process.header, &mailbox, left, cx)) {
+            trace(process, place.insert(Incoming::Info(urgent)));
+            return Poll::Ready(None);
+        }
+        ready!(poll_time_slice(&mut self.time_slice, &process.header, cx));
+
+        let budget = ready!(poll_proceed(cx));
+        let event = ready!(poll_event(cx));
+        budget.made_progress();
+        process.note_kind(MessageKind::Event);
+        if process.mailbox().header().is_traced() {
+            trace_event(process);
+        }
+        Poll::Ready(Some(event))
     }
 
     /// Passes all queued items to `take`, unless the process is suspended or must exit. The next
@@ -357,6 +395,16 @@ impl<M: Send + 'static> Inbox<M> {
     #[doc(hidden)]
     pub fn leave_first(&mut self, item: Incoming<M>) {
         self.batch.push_front(item);
+    }
+
+    /// Returns the time, and makes the time slice measure the next handler. Fast messages would
+    /// otherwise hide the slow events after them.
+    #[cold]
+    fn measure_next(&mut self, node: &LocalNode) -> Duration {
+        let now = node.uptime();
+        time_slice_began(now);
+        self.time_slice.expect_slow();
+        now
     }
 
     /// Like [`poll_queue`](Self::poll_queue), but first handles control requests, such as one to
@@ -467,24 +515,25 @@ impl<M: Send + 'static> Inbox<M> {
 /// continues.
 #[cfg_attr(not(debug_assertions), inline(always))]
 fn poll_time_slice(slice: &mut TimeSlice, process: &ProcessHeader, cx: &Context<'_>) -> Poll<()> {
-    if slice.should_check_clock() && is_time_slice_over(slice, &process.node, cx) {
+    if slice.should_check_clock() && end_time_slice(slice, &process.node, cx).is_some() {
         return Poll::Pending;
     }
     Poll::Ready(())
 }
 
-/// Whether the time slice is over. If so, wakes the task.
+/// If the time slice is over, wakes the task and returns how long the slice has lasted.
 #[cold]
-fn is_time_slice_over(slice: &mut TimeSlice, node: &LocalNode, cx: &Context<'_>) -> bool {
+fn end_time_slice(slice: &mut TimeSlice, node: &LocalNode, cx: &Context<'_>) -> Option<Duration> {
     let now = node.uptime();
-    let over = slice.check(time_slice_began(now), now);
-    if over {
-        // Begin a new time slice here. The process's own task does so at each poll, but the
-        // receiver may be polled by another task.
-        begin_time_slice();
-        cx.waker().wake_by_ref();
+    let began = time_slice_began(now);
+    if !slice.check(began, now) {
+        return None;
     }
-    over
+    // Begin a new time slice here. The process's own task does so at each poll, but the receiver
+    // may be polled by another task.
+    begin_time_slice();
+    cx.waker().wake_by_ref();
+    Some(now.saturating_sub(began))
 }
 
 fn trace<M: Send + 'static>(process: &Process<M>, taken: &Incoming<M>) {

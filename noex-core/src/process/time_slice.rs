@@ -44,6 +44,12 @@ impl TimeSlice {
         self.until_check = self.stride.clamp(*FIRST_CHECK.start(), *FIRST_CHECK.end());
     }
 
+    /// Makes the next message check the clock, because it may be slower than those before it.
+    pub(super) const fn expect_slow(&mut self) {
+        self.stride = 1;
+        self.until_check = 1;
+    }
+
     /// Counts a message. Returns `true` if it is time to [check](Self::check) the clock.
     pub(super) const fn should_check_clock(&mut self) -> bool {
         self.until_check = self.until_check.saturating_sub(1);
