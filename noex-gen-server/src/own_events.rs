@@ -2,8 +2,10 @@
 
 use std::fmt;
 
-use crate::run::events::spawn_with_events;
-use crate::run::server_loop::Spawn;
+use crate::hosting::entity::StartWithEvents;
+use crate::run::events::{Events, Own};
+use crate::run::server_loop::{Spawn, spawn_for};
+use crate::run::storage::{Boxed, Inline, has_large_events};
 use crate::{Context, Flow, GenServer};
 
 /// A server that waits for events of type `E` in its own state, such as the bytes of a socket or
@@ -16,6 +18,10 @@ use crate::{Context, Flow, GenServer};
 /// at most 32 events, and after each event whose handler had to wait. Once the server is asked to
 /// stop, it gets at most one more event. See "Wait for events in a server's own state" in
 /// `noex::guide`.
+///
+/// An entity, or a durable or movable server, keeps its sources in `#[serde(skip)]` fields, and
+/// opens them in a continuation after each start. In a durable server, an event's handler commits
+/// like a cast's.
 ///
 /// # Examples
 /// ```
@@ -77,7 +83,8 @@ pub trait HasEvents<E>: GenServer {
     ///
     /// # Cancel safety
     /// The future is dropped whenever a message comes first, so it must be cancel-safe, like a
-    /// branch of `tokio::select!`. Keep anything that must survive in `self`.
+    /// branch of `tokio::select!`. Keep anything that must survive in `self`. A durable server
+    /// stores such changes before it handles that message.
     fn next_event(&mut self) -> impl Future<Output = E> + Send;
 
     /// Handles an event. Like any other handler, it runs to its end before the next one begins.
@@ -94,25 +101,27 @@ pub trait HasEvents<E>: GenServer {
 /// See [`HasEvents`].
 pub struct OwnEvents<S: GenServer> {
     pub(crate) spawn: Spawn<S>,
+    pub(crate) start_entity: StartWithEvents<S>,
 }
 
 impl<S: GenServer> OwnEvents<S> {
     /// Selects the events of type `E`.
-    ///
-    /// # Panics
-    /// If the server is durable or movable. In a constant, that is a compile error.
     #[must_use]
     pub const fn of<E: Send + 'static>() -> Self
     where
         S: HasEvents<E>,
     {
-        assert!(
-            S::STATE_CODEC.is_none(),
-            "a durable or movable server can't have `OWN_EVENTS`, because their sources can't be \
-             stored or moved: use `cx.attach`, or wait for the events in a plain server that it owns"
-        );
+        if has_large_events::<S, E>() {
+            Self::with::<Own<E, Boxed>>()
+        } else {
+            Self::with::<Own<E, Inline>>()
+        }
+    }
+
+    const fn with<E: Events<S>>() -> Self {
         Self {
-            spawn: spawn_with_events::<S, E>,
+            spawn: spawn_for::<S, E>(),
+            start_entity: StartWithEvents::of::<E>(),
         }
     }
 }

@@ -121,8 +121,7 @@ pub trait GenServer: Sized + Send + 'static {
     const STATE_CODEC: Option<StateCodec<Self>> = None;
 
     /// Set this to `Some(OwnEvents::of::<Event>())` to make the server wait for the events of its
-    /// [`HasEvents`](crate::HasEvents) implementation, or use `#[next(then = handler)]`. Entities,
-    /// and durable or movable servers, can't have such events.
+    /// [`HasEvents`](crate::HasEvents) implementation, or use `#[next(then = handler)]`.
     const OWN_EVENTS: Option<OwnEvents<Self>> = None;
 
     /// Encodes the key that is passed to [`Store::read`](crate::Store::read).

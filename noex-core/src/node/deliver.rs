@@ -452,6 +452,19 @@ impl LocalNode {
         self.process(pid).is_some_and(|process| process.post(info))
     }
 
+    /// Like [`post`](Self::post), for a request to stop that is no [`Info::Stop`]. A server with
+    /// events must know of it, or they would delay the messages before it.
+    #[doc(hidden)]
+    pub fn post_stop(&self, pid: Pid, request: Info) -> bool {
+        let Some(process) = self.process(pid) else {
+            return false;
+        };
+        if process.origin().process_type().has_events {
+            process.mailbox().note_queued_stop();
+        }
+        process.post(request)
+    }
+
     /// Lets `pid` accept casts while it stops, because another process gets what it leaves behind.
     #[doc(hidden)]
     pub fn mark_mail_inherited(&self, pid: Pid) {

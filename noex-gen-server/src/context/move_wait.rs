@@ -7,6 +7,7 @@
 //! |---|---|
 //! | the result of a task | always |
 //! | a timer, or another info message | while a reply is owed |
+//! | one of its own events | while a reply is owed, and no item is taken |
 //! | a cast | while a reply is owed and no task is awaited, if it is the first message and has arrived after the request to stop |
 //!
 //! Such a cast usually comes from a task or a helper, and has the answer to a call.
@@ -137,6 +138,13 @@ impl PendingWork {
             return mailbox.info.into_iter().chain(mailbox.late_cast).min();
         }
         mailbox.info
+    }
+
+    /// Returns `true` if a waiting server has yet to send a reply.
+    pub(crate) fn owes_replies(&self, node: &LocalNode) -> bool {
+        let mut state = self.state.lock();
+        let wait = state.moving().wait.as_mut().expect("the server waits");
+        wait.replies.has_waiting(node)
     }
 
     /// Checks whether the wait is over, if `timer` is the one that asks for that.

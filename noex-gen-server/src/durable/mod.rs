@@ -69,6 +69,6 @@ pub use crate::calls::enveloped::{Absent, Answer, Origin, OutsideCauses, Request
 pub use start::UNCONFIRMED;
 
 pub(crate) use held_cast::hold_cast;
-pub(crate) use new_server::erase_args;
+pub(crate) use new_server::{BeforeLoop, erase_args};
 pub(crate) use start::{serve_named, start_entity};
 pub(crate) use view::view_of;

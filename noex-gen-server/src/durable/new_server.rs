@@ -1,12 +1,13 @@
 //! `NewServer`: the steps of a durable server's start that depend on its type.
 
 use std::any::Any;
+use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
 use noex_core::effects::Effects;
 use noex_core::explorer::Callback;
-use noex_core::process::Contained;
+use noex_core::process::{Contained, Receiver};
 use noex_core::{CallError, ExitReason};
 
 use super::stand_in::refuse_all;
@@ -15,11 +16,11 @@ use crate::context::pending_work::PendingWork;
 use crate::hosting::server_process::ServerProcess;
 use crate::hosting::start_watch::NotStarted;
 use crate::lifecycle::ending::{ExitHook, Interrupt};
-use crate::run::events::NoEvents;
+use crate::run::events::Events;
 use crate::run::server_loop::{ServerLoop, run_loop};
 use crate::run::storage::{Boxed, Handlers, Held, InitArgs, Inline, by_size};
 use crate::versions::{EncodedState, Loaded, Storable};
-use crate::{Context, GenServer};
+use crate::{Context, GenServer, Request};
 
 /// The message loop of a server, or of its stand-in.
 pub(crate) type Running = BoxFuture<'static, ExitReason>;
@@ -80,33 +81,50 @@ fn restore_state<S: GenServer>(state: Box<dyn Any>) -> Box<S> {
     }
 }
 
-impl<S: GenServer, O: ExitHook> NewServer for ServerLoop<S, O> {
+/// The [`NewServer`] whose loop will wait for the events `E`.
+pub(crate) struct BeforeLoop<S: GenServer, O: ExitHook, E> {
+    pub(super) server: ServerLoop<S, O>,
+    events: PhantomData<fn(E)>,
+}
+
+impl<S: GenServer, O: ExitHook, E> BeforeLoop<S, O, E> {
+    pub(crate) fn new(receiver: Receiver<Request<S>>, hook: O) -> Self {
+        let server = ServerLoop::new(receiver, hook);
+        server.cx.announce_start();
+        Self {
+            server,
+            events: PhantomData,
+        }
+    }
+}
+
+impl<S: GenServer, O: ExitHook, E: Events<S>> NewServer for BeforeLoop<S, O, E> {
     fn context(&self) -> &dyn StartingServer {
-        &self.cx
+        &self.server.cx
     }
 
     fn process(&self) -> Arc<dyn ServerProcess> {
-        Arc::clone(self.cx.process()) as _
+        Arc::clone(self.server.cx.process()) as _
     }
 
     fn pending_work(&self) -> &PendingWork {
-        self.cx.pending_work()
+        self.server.cx.pending_work()
     }
 
     fn hook(&self) -> &dyn Interrupt {
-        &self.hook
+        &self.server.hook
     }
 
     fn new_effects(&self) -> Arc<Effects> {
-        Effects::new(Arc::clone(self.cx.process()), UNCONFIRMED)
+        Effects::new(Arc::clone(self.server.cx.process()), UNCONFIRMED)
     }
 
     fn set_idle_timeout(&self, after: Option<Duration>) {
-        self.cx.set_idle_timeout(after);
+        self.server.cx.set_idle_timeout(after);
     }
 
     fn init(&mut self, args: AnyArgs) -> (Init<'_>, &dyn Interrupt) {
-        let cx = &mut self.cx;
+        let cx = &mut self.server.cx;
         cx.announce(Callback::Init);
         let init = async move {
             match S::init(restore_args(args), cx).await {
@@ -114,39 +132,39 @@ impl<S: GenServer, O: ExitHook> NewServer for ServerLoop<S, O> {
                 Err(reason) => Err(reason),
             }
         };
-        (Box::pin(init), &self.hook)
+        (Box::pin(init), &self.server.hook)
     }
 
     fn resume(&mut self, state: Box<dyn Storable>) -> Box<dyn Storable> {
-        Self::resume(self, restore_state(state))
+        self.server.resume(restore_state(state))
     }
 
     fn give_up(&mut self, not_started: NotStarted) -> ExitReason {
-        Self::give_up(self, not_started)
+        self.server.give_up(not_started)
     }
 
     fn run(self: Box<Self>, state: Box<dyn Storable>) -> Running {
         let run = const {
             by_size::<S, fn(_, _) -> _>(
-                run_with::<S, O, S, Inline>,
-                run_with::<S, O, Box<S>, Inline>,
-                run_with::<S, O, Box<S>, Boxed>,
+                run_with::<S, O, S, Inline, E>,
+                run_with::<S, O, Box<S>, Inline, E>,
+                run_with::<S, O, Box<S>, Boxed, E>,
             )
         };
-        run(*self, restore_state(state))
+        run(self.server, restore_state(state))
     }
 }
 
-fn run_with<S: GenServer, O: ExitHook, P: Held<S>, H: Handlers<S>>(
+fn run_with<S: GenServer, O: ExitHook, P: Held<S>, H: Handlers<S>, E: Events<S>>(
     server: ServerLoop<S, O>,
     state: Box<S>,
 ) -> Running {
-    Box::pin(run_loop::<S, O, P, H, NoEvents>(server, P::from_box(state)))
+    Box::pin(run_loop::<S, O, P, H, E>(server, P::from_box(state)))
 }
 
-impl<S: GenServer> NewNamedServer for ServerLoop<S> {
+impl<S: GenServer, E: Events<S>> NewNamedServer for BeforeLoop<S, (), E> {
     fn run_stand_in(self: Box<Self>) -> Running {
-        Box::pin(refuse_all(*self))
+        Box::pin(refuse_all(self.server))
     }
 }
 

@@ -12,13 +12,14 @@ use tokio::time::timeout;
 
 use super::durability::Installed;
 use super::location::key_of_name;
-use super::new_server::{AnyArgs, NewNamedServer, NewServer, Running, erase_args};
+use super::new_server::{AnyArgs, BeforeLoop, NewNamedServer, NewServer, Running, erase_args};
 use super::{BoxFuture, Demand, Home, Keeper, Opened, Registration, StartingServer};
 use super::{StateLocation, StoreError};
 use crate::hosting::start_watch::{NotStarted, watch};
 use crate::lifecycle::ending::{Cause, Phase};
 use crate::lifecycle::start::FailedStart;
-use crate::run::server_loop::{ServerLoop, StartArgs};
+use crate::run::events::Events;
+use crate::run::server_loop::StartArgs;
 use crate::versions::Catalog;
 use crate::{Accepted, Flow, GenServer, Name, Request, StartError};
 
@@ -34,7 +35,7 @@ const LAST_CASTS_TIMEOUT: Duration = Duration::from_millis(100);
 type Starting = BoxFuture<'static, Result<Running, ExitReason>>;
 
 /// Returns the start of a durable server with names. Its first name is the key of its state.
-pub(crate) fn serve_named<S: GenServer>(
+pub(crate) fn serve_named<S: GenServer, E: Events<S>>(
     receiver: Receiver<Request<S>>,
     StartArgs {
         args,
@@ -46,16 +47,16 @@ pub(crate) fn serve_named<S: GenServer>(
 ) -> Starting {
     let args = erase_args(args);
     Accepted::<S>::register_all();
-    let server = Box::new(ServerLoop::new(receiver, ()));
-    server.cx.announce_start();
-    Catalog::note::<S>(server.cx.node());
+    let server = Box::new(BeforeLoop::<S, (), E>::new(receiver, ()));
+    let cx = &server.server.cx;
+    Catalog::note::<S>(cx.node());
 
     let mut host = None;
     if let Some(seat) = seat {
         if seat.kept().is_none() {
-            host = server.cx.parent();
+            host = cx.parent();
         }
-        seat.occupy(&server.cx);
+        seat.occupy(cx);
     }
     start_named(server, args, names, host, ready, is_awaited)
 }

@@ -1,5 +1,6 @@
 //! What noex-placement needs to run a server as an entity. This is not part of the public API.
 
+use std::any::Any;
 use std::future::ready;
 use std::num::NonZeroUsize;
 use std::pin::{Pin, pin};
@@ -14,13 +15,14 @@ use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, Target};
 use serde::{Deserialize, Serialize};
 
 use crate::calls::enveloped::answer_absent;
-use crate::durable::{self, StateLocation, erase_args};
+use crate::durable::{self, BeforeLoop, StateLocation, erase_args};
+use crate::hosting::any_hook::AnyHook;
 use crate::hosting::moving::State;
 pub use crate::hosting::server_process::{Queued, ServerProcess};
 use crate::hosting::start_watch::{NotStarted, watch};
 use crate::inspect::process_type;
 use crate::lifecycle::ending::{ExitHook, Phase};
-use crate::run::events::NoEvents;
+use crate::run::events::{Events, NoEvents};
 pub use crate::run::request::{protocol_id, protocol_of};
 use crate::run::server_loop::{ServerLoop, run_loop};
 use crate::run::storage::{Boxed, Handlers, Held, InitArgs, Inline, by_size};
@@ -45,13 +47,6 @@ pub fn create<S: GenServer>(
     key: EncodedKey,
     mailbox_capacity: NonZeroUsize,
 ) -> Unstarted<Request<S>> {
-    const {
-        assert!(
-            S::OWN_EVENTS.is_none(),
-            "an entity can't have `OWN_EVENTS`, because it stops when it is idle, and no event would \
-             start it again: use `cx.attach`, or wait for the events in a plain server that it owns"
-        );
-    }
     let mut options = SpawnOptions::default()
         .link(host)
         .capacity(mailbox_capacity);
@@ -72,17 +67,70 @@ pub fn start<S, O, A>(
     O: ExitHook,
     A: FnOnce() -> Result<S::Args, ExitReason> + Send + 'static,
 {
-    let start = const {
-        by_size::<S, fn(_, _, _, _, _)>(
-            start_with::<S, O, A, S, Inline>,
-            start_with::<S, O, A, Box<S>, Inline>,
-            start_with::<S, O, A, Box<S>, Boxed>,
-        )
+    let start: Start<S, O, A> = const {
+        if S::OWN_EVENTS.is_some() {
+            |process, state, args, limit, hook| {
+                let StartWithEvents::Plain(start) = start_with_events::<S>() else {
+                    unreachable!("the entity is not durable")
+                };
+                start(process, state, Box::new(args), limit, AnyHook::new(hook));
+            }
+        } else {
+            start_for::<S, O, A, NoEvents>()
+        }
     };
     start(process, state, args, limit, hook);
 }
 
-fn start_with<S, O, A, P, H>(
+type Start<S, O, A> = fn(Unstarted<Request<S>>, Option<State>, A, Duration, O);
+type StartDurable<S, O> = fn(Unstarted<Request<S>>, StateLocation, DurableArgs, Duration, O);
+
+/// The function that makes the arguments of `init`.
+type MakeArgs<A> = Box<dyn FnOnce() -> Result<A, ExitReason> + Send>;
+type DurableArgs = MakeArgs<Box<dyn Any + Send>>;
+
+/// The function that starts a server with events as an entity.
+pub(crate) enum StartWithEvents<S: GenServer> {
+    Plain(Start<S, AnyHook, MakeArgs<S::Args>>),
+    Durable(StartDurable<S, AnyHook>),
+}
+
+impl<S: GenServer> StartWithEvents<S> {
+    pub(crate) const fn of<E: Events<S>>() -> Self {
+        if durable::is_durable::<S>() {
+            Self::Durable(start_durable_with::<S, AnyHook, E>)
+        } else {
+            Self::Plain(start_for::<S, AnyHook, MakeArgs<S::Args>, E>())
+        }
+    }
+}
+
+fn start_with_events<S: GenServer>() -> StartWithEvents<S> {
+    let start = const {
+        match S::OWN_EVENTS {
+            Some(events) => Some(events.start_entity),
+            None => None,
+        }
+    };
+    start.expect("the server has events")
+}
+
+/// Selects the function that starts an entity that is not durable. Call it in a `const` block.
+const fn start_for<S, O, A, E>() -> Start<S, O, A>
+where
+    S: GenServer,
+    O: ExitHook,
+    A: FnOnce() -> Result<S::Args, ExitReason> + Send + 'static,
+    E: Events<S>,
+{
+    by_size::<S, Start<S, O, A>>(
+        start_with::<S, O, A, S, Inline, E>,
+        start_with::<S, O, A, Box<S>, Inline, E>,
+        start_with::<S, O, A, Box<S>, Boxed, E>,
+    )
+}
+
+fn start_with<S, O, A, P, H, E>(
     process: Unstarted<Request<S>>,
     state: Option<State>,
     args: A,
@@ -94,6 +142,7 @@ fn start_with<S, O, A, P, H>(
     A: FnOnce() -> Result<S::Args, ExitReason> + Send + 'static,
     P: Held<S>,
     H: Handlers<S>,
+    E: Events<S>,
 {
     Accepted::<S>::register_all();
     process.start(|receiver| {
@@ -101,8 +150,8 @@ fn start_with<S, O, A, P, H>(
         server.cx.announce_start();
         // Boxed, because the process would otherwise keep this space for as long as it runs.
         Box::pin(async move {
-            if O::IDLE_TIMEOUT.is_some() {
-                server.cx.set_idle_timeout(O::IDLE_TIMEOUT);
+            if let Some(after) = server.hook.idle_timeout() {
+                server.cx.set_idle_timeout(Some(after));
             }
 
             let state = match state.and_then(|state| state.into_value(&server.cx)) {
@@ -127,7 +176,7 @@ fn start_with<S, O, A, P, H>(
             };
 
             match state {
-                Ok(state) => Ok(run_loop::<S, O, P, H, NoEvents>(server, state)),
+                Ok(state) => Ok(run_loop::<S, O, P, H, E>(server, state)),
                 Err(not_started) => Err(server.give_up(not_started)),
             }
         })
@@ -145,12 +194,34 @@ pub fn start_durable<S: GenServer, O: ExitHook>(
     limit: Duration,
     hook: O,
 ) {
-    Accepted::<S>::register_all();
+    let start: StartDurable<S, O> = const {
+        if S::OWN_EVENTS.is_some() {
+            |process, location, args, limit, hook| {
+                let StartWithEvents::Durable(start) = start_with_events::<S>() else {
+                    unreachable!("the entity is durable")
+                };
+                start(process, location, args, limit, AnyHook::new(hook));
+            }
+        } else {
+            start_durable_with::<S, O, NoEvents>
+        }
+    };
     let args = Box::new(move || args().map(InitArgs::new).map(erase_args));
+    start(process, location, args, limit, hook);
+}
+
+fn start_durable_with<S: GenServer, O: ExitHook, E: Events<S>>(
+    process: Unstarted<Request<S>>,
+    location: StateLocation,
+    args: DurableArgs,
+    limit: Duration,
+    hook: O,
+) {
+    Accepted::<S>::register_all();
     process.start(|receiver| {
-        let server = Box::new(ServerLoop::new(receiver, hook));
-        server.cx.announce_start();
-        durable::start_entity(server, location, args, O::IDLE_TIMEOUT, limit)
+        let idle_timeout = hook.idle_timeout();
+        let server = Box::new(BeforeLoop::<S, O, E>::new(receiver, hook));
+        durable::start_entity(server, location, args, idle_timeout, limit)
     });
 }
 

@@ -3,6 +3,7 @@
 
 #[doc(hidden)]
 pub mod entity;
+mod any_hook;
 pub(crate) mod server_process;
 pub(crate) mod start_watch;
 #[doc(hidden)]

@@ -26,15 +26,18 @@ pub use noex_core::is_internal;
 
 /// A hook that is called within the process of a server.
 pub trait ExitHook: Interrupt + Send + 'static {
-    /// The server stops when it has handled no message for this long.
-    const IDLE_TIMEOUT: Option<Duration>;
-
     /// Whether the hook must be called even if the server leaves nothing behind.
     const HAS_OWNER: bool = true;
 
     /// Called when the server ends, however it does. It is called again when it is dropped, with
     /// [`Cause::Killed`].
     fn ended(&mut self, ending: &mut Ending<'_>);
+
+    /// The server stops when it has handled no message for this long.
+    #[inline]
+    fn idle_timeout(&self) -> Option<Duration> {
+        None
+    }
 }
 
 /// Decides whether a server continues with its start.
@@ -91,8 +94,8 @@ pub enum Activity {
     /// waits for the clients of its previous process.
     #[default]
     Starting,
-    /// It has a plain timer, a task, a stream or clients, or handles the message of a timer or the
-    /// result of a task.
+    /// It has a plain timer, a task, a stream, events or clients, or handles the message of a timer
+    /// or the result of a task.
     Active,
 }
 
@@ -437,7 +440,6 @@ impl Seat {
 
 /// The hook of the servers that are not entities.
 impl ExitHook for () {
-    const IDLE_TIMEOUT: Option<Duration> = None;
     const HAS_OWNER: bool = false;
 
     fn ended(&mut self, ending: &mut Ending<'_>) {

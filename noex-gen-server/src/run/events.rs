@@ -2,18 +2,20 @@
 
 use std::future::poll_fn;
 use std::marker::PhantomData;
+use std::mem;
 use std::pin::pin;
-use std::sync::Arc;
-use std::task::Poll;
+use std::task::{self, Poll};
 
+use noex_core::ExitReason;
 use noex_core::explorer::{self, Callback};
+use noex_core::inspect::MessageKind;
 use noex_core::mailbox::Incoming;
-use noex_core::process::{Launch, Process, SpawnOptions, Turns, catch_future};
-use noex_core::{ExitReason, LocalNode, Panic};
+use noex_core::process::{Turns, catch_future};
 
+use crate::durable::is_durable;
 use crate::lifecycle::ending::ExitHook;
-use crate::run::server_loop::{ServerLoop, Spawn, StartArgs, plain_spawn};
-use crate::run::storage::{Boxed, Handlers, Inline, has_large_events};
+use crate::run::server_loop::ServerLoop;
+use crate::run::storage::Handlers;
 use crate::{Flow, GenServer, HasEvents, Request};
 
 /// The part of the message loop that waits.
@@ -30,8 +32,9 @@ pub(crate) trait Events<S: GenServer>: Send + 'static {
         server: &mut ServerLoop<S, O>,
     ) -> impl Future<Output = Option<Incoming<Request<S>>>> + Send;
 
-    /// Returns the reason if an event has stopped the server, or the panic if there was one.
-    fn take_end(&mut self) -> Option<Result<ExitReason, Panic>>;
+    /// Returns the exit reason if an event has ended the server. After an error, `terminate` must
+    /// not run.
+    fn take_end(&mut self) -> Option<Result<ExitReason, ExitReason>>;
 }
 
 /// A server that only waits for its mailbox.
@@ -54,44 +57,45 @@ impl<S: GenServer> Events<S> for NoEvents {
         poll_fn(move |waker| server.poll_next(waker))
     }
 
-    fn take_end(&mut self) -> Option<Result<ExitReason, Panic>> {
+    fn take_end(&mut self) -> Option<Result<ExitReason, ExitReason>> {
         None
     }
 }
 
 /// A server with events of type `E`. `H` decides whether their futures are boxed.
-struct Own<E, H> {
+pub(crate) struct Own<E, H> {
     turns: Turns,
-    end: Option<Box<Result<ExitReason, Panic>>>,
+    stage: Stage,
+    end: Option<Box<Result<ExitReason, ExitReason>>>,
     types: PhantomData<fn(E, H)>,
+}
+
+/// How far a server has come. Only entities and servers with a kept state go through these stages,
+/// from top to bottom.
+#[derive(Clone, Copy)]
+enum Stage {
+    /// It has not waited yet.
+    Starting,
+    /// It takes this many messages before its first event.
+    Backlog(u32),
+    /// It has had an event.
+    Ticking,
 }
 
 /// What has ended a wait.
 enum Input<S: GenServer, E> {
-    Message(Option<Incoming<Request<S>>>),
     Event(E),
+    Break(Break<S>),
 }
 
 /// Why a server leaves its events for the message loop.
 enum Break<S: GenServer> {
     Message(Option<Incoming<Request<S>>>),
+    /// The first item of the mailbox is next.
+    Mailbox,
     Stop(ExitReason),
-}
-
-pub(crate) fn spawn_with_events<S: HasEvents<E>, E: Send + 'static>(
-    node: &LocalNode,
-    options: SpawnOptions,
-    launch: Option<&mut Launch>,
-    args: StartArgs<S>,
-) -> Arc<Process<Request<S>>> {
-    let spawn: Spawn<S> = const {
-        if has_large_events::<S, E>() {
-            plain_spawn::<S, Own<E, Boxed>>()
-        } else {
-            plain_spawn::<S, Own<E, Inline>>()
-        }
-    };
-    spawn(node, options, launch, args)
+    /// The state can't be stored.
+    Failure(ExitReason),
 }
 
 impl<S: HasEvents<E>, E: Send + 'static, H: Handlers<S>> Events<S> for Own<E, H> {
@@ -100,6 +104,7 @@ impl<S: HasEvents<E>, E: Send + 'static, H: Handlers<S>> Events<S> for Own<E, H>
     fn new() -> Self {
         Self {
             turns: Turns::default(),
+            stage: Stage::Starting,
             end: None,
             types: PhantomData,
         }
@@ -110,18 +115,58 @@ impl<S: HasEvents<E>, E: Send + 'static, H: Handlers<S>> Events<S> for Own<E, H>
         state: &mut S,
         server: &mut ServerLoop<S, O>,
     ) -> Option<Incoming<Request<S>>> {
-        let events = handle_events::<S, O, E, H>(state, server, &mut self.turns);
-        let end = match catch_future(events).await {
-            Ok(Break::Message(message)) => return message,
-            Ok(Break::Stop(reason)) => Ok(reason),
-            Err(panic) => Err(panic),
-        };
-        self.end = Some(Box::new(end));
-        None
+        let has_backlog = const { O::HAS_OWNER || S::STATE_CODEC.is_some() }
+            && poll_fn(|waker| Poll::Ready(self.stage.takes_backlog(server, waker))).await;
+        if !has_backlog {
+            let events =
+                handle_events::<S, O, E, H>(state, server, &mut self.turns, &mut self.stage);
+            self.end = match catch_future(events).await {
+                Ok(Break::Message(message)) => return message,
+                Ok(Break::Mailbox) => None,
+                Ok(Break::Stop(reason)) => Some(Box::new(Ok(reason))),
+                Ok(Break::Failure(reason)) => Some(Box::new(Err(reason))),
+                Err(panic) => Some(Box::new(Err(ExitReason::Panic(panic)))),
+            };
+        }
+
+        if self.end.is_some() {
+            // If the wait has failed, the backoff must not blame the message before it.
+            server.cx.process().note_kind(MessageKind::Event);
+            return None;
+        }
+        poll_fn(|waker| server.poll_next(waker)).await
     }
 
-    fn take_end(&mut self) -> Option<Result<ExitReason, Panic>> {
+    fn take_end(&mut self) -> Option<Result<ExitReason, ExitReason>> {
         self.end.take().map(|end| *end)
+    }
+}
+
+impl Stage {
+    /// Returns `true` if the next message was queued during the start. These messages come before
+    /// the first event, or an event that always fails would keep them from ever being handled.
+    fn takes_backlog<S: GenServer, O: ExitHook>(
+        &mut self,
+        server: &mut ServerLoop<S, O>,
+        waker: &task::Context<'_>,
+    ) -> bool {
+        if let Self::Starting = self {
+            if const { is_durable::<S>() } {
+                server.cx.active_work().tasks.add_events();
+            }
+            server.inbox.gather(server.cx.process(), waker);
+            let mut count = 0;
+            while server.inbox.peek(count as usize).is_some() {
+                count += 1;
+            }
+            *self = Self::Backlog(count);
+        }
+
+        let Self::Backlog(left @ 1..) = self else {
+            return false;
+        };
+        *left -= 1;
+        server.inbox.peek(0).is_some() && server.cx.lazy_work().waiting_to_move().is_none()
     }
 }
 
@@ -129,34 +174,43 @@ async fn handle_events<S: HasEvents<E>, O: ExitHook, E: Send, H: Handlers<S>>(
     state: &mut S,
     server: &mut ServerLoop<S, O>,
     turns: &mut Turns,
+    stage: &mut Stage,
 ) -> Break<S> {
     loop {
+        if const { is_durable::<S>() }
+            && let Some(call) = poll_fn(|waker| server.poll_keeper(waker)).await
+        {
+            return Break::Message(Some(Incoming::Encoded(call)));
+        }
+
+        let is_moving = server.cx.lazy_work().waiting_to_move().is_some();
         let input = {
             let mut next_event = pin!(H::place(|| <S as HasEvents<E>>::next_event(state)));
             poll_fn(|waker| {
-                let mut message = None;
-                let polled = server.inbox.poll_beside_events(
-                    server.cx.process(),
-                    turns,
-                    &mut message,
-                    |waker| next_event.as_mut().poll(waker),
-                    waker,
-                );
-                match polled {
-                    Poll::Ready(Some(event)) => Poll::Ready(Input::Event(event)),
-                    Poll::Ready(None) => Poll::Ready(Input::Message(message)),
-                    Poll::Pending => Poll::Pending,
+                let poll_event = |waker: &mut task::Context<'_>| next_event.as_mut().poll(waker);
+                if is_moving {
+                    poll_before_move(server, poll_event, waker)
+                } else {
+                    poll_input(server, turns, poll_event, waker)
                 }
             })
             .await
         };
         let event = match input {
             Input::Event(event) => event,
-            Input::Message(message) => return Break::Message(message),
+            Input::Break(cause) if const { is_durable::<S>() } => {
+                return save_wait(state, server, cause);
+            }
+            Input::Break(cause) => return cause,
         };
 
+        if const { is_durable::<S>() }
+            && !matches!(mem::replace(stage, Stage::Ticking), Stage::Ticking)
+        {
+            server.cx.pending_work().note_own_message();
+        }
         server.cx.announce(Callback::Event);
-        let flow = {
+        let mut flow = {
             let cx = &mut server.cx;
             let mut handler = pin!(H::place(|| S::handle_event(state, event, cx)));
             poll_fn(|waker| {
@@ -170,6 +224,12 @@ async fn handle_events<S: HasEvents<E>, O: ExitHook, E: Send, H: Handlers<S>>(
             })
             .await
         };
+        if const { is_durable::<S>() } {
+            flow = match server.cx.save(state, flow) {
+                Ok(flow) => flow,
+                Err(reason) => return Break::Failure(reason),
+            };
+        }
 
         if let Flow::Stop(reason) = flow {
             return Break::Stop(reason);
@@ -179,6 +239,71 @@ async fn handle_events<S: HasEvents<E>, O: ExitHook, E: Send, H: Handlers<S>>(
             server.cx.process().overload().pass_message();
             return Break::Message(None);
         }
-        server.cx.announce_end();
+        if const { !is_durable::<S>() } {
+            server.cx.announce_end();
+        }
     }
+}
+
+#[inline]
+fn poll_input<S: GenServer, O: ExitHook, E>(
+    server: &mut ServerLoop<S, O>,
+    turns: &mut Turns,
+    poll_event: impl FnOnce(&mut task::Context<'_>) -> Poll<E>,
+    waker: &mut task::Context<'_>,
+) -> Poll<Input<S, E>> {
+    let process = server.cx.process();
+    let inbox = &mut server.inbox;
+    let mut message = None;
+    let polled = inbox.poll_beside_events(process, turns, &mut message, poll_event, waker);
+    match task::ready!(polled) {
+        Some(event) => Poll::Ready(Input::Event(event)),
+        None => Poll::Ready(Input::Break(Break::Message(message))),
+    }
+}
+
+/// Like [`poll_input`], while the server waits to move. Its calls stay in the mailbox, and it only
+/// gets events while it owes replies, because an event may bring the answer.
+#[cold]
+fn poll_before_move<S: GenServer, O: ExitHook, E>(
+    server: &mut ServerLoop<S, O>,
+    poll_event: impl FnOnce(&mut task::Context<'_>) -> Poll<E>,
+    waker: &mut task::Context<'_>,
+) -> Poll<Input<S, E>> {
+    if server.poll_turn(waker).is_ready() {
+        return Poll::Ready(Input::Break(Break::Mailbox));
+    }
+    // The timer of the wait wakes the server in any case.
+    if !server.cx.pending_work().owes_replies(server.cx.node()) {
+        return Poll::Pending;
+    }
+
+    let process = server.cx.process();
+    let inbox = &mut server.inbox;
+    let mut urgent = None;
+    match task::ready!(inbox.poll_only_events(process, &mut urgent, poll_event, waker)) {
+        Some(event) => Poll::Ready(Input::Event(event)),
+        None => Poll::Ready(Input::Break(Break::Message(urgent))),
+    }
+}
+
+/// Commits what an interrupted wait has changed or sent. The next handler can't be left to do that,
+/// because it may be read-only.
+fn save_wait<S: GenServer, O: ExitHook>(
+    state: &S,
+    server: &mut ServerLoop<S, O>,
+    cause: Break<S>,
+) -> Break<S> {
+    if let Err(reason) = server.cx.save(state, Flow::Continue) {
+        if let Break::Message(Some(unhandled)) = cause {
+            server.inbox.leave_first(unhandled);
+        }
+        return Break::Failure(reason);
+    }
+    if S::HAS_CASTS
+        && let Break::Message(taken) = &cause
+    {
+        server.note_taken(taken.as_ref());
+    }
+    cause
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::task::{self, Poll};
 use std::{mem, thread};
 
-use noex_core::call::ReplyTo;
+use noex_core::call::{Inbound, ReplyTo};
 use noex_core::explorer::{self, Callback};
 use noex_core::inspect::MessageKind;
 use noex_core::mailbox::Incoming;
@@ -55,10 +55,8 @@ pub(crate) fn spawn_server<S: GenServer>(
     let spawn: Spawn<S> = const {
         if let Some(events) = S::OWN_EVENTS {
             events.spawn
-        } else if is_durable::<S>() {
-            spawn_durable::<S>
         } else {
-            plain_spawn::<S, NoEvents>()
+            spawn_for::<S, NoEvents>()
         }
     };
     spawn(node, options, launch, args)
@@ -67,8 +65,11 @@ pub(crate) fn spawn_server<S: GenServer>(
 pub(crate) type Spawn<S> =
     fn(&LocalNode, SpawnOptions, Option<&mut Launch>, StartArgs<S>) -> Arc<Process<Request<S>>>;
 
-/// Selects the function that spawns a server that is not durable. Call it in a `const` block.
-pub(super) const fn plain_spawn<S: GenServer, E: Events<S>>() -> Spawn<S> {
+/// Selects the function that spawns a server. Call it in a `const` block.
+pub(crate) const fn spawn_for<S: GenServer, E: Events<S>>() -> Spawn<S> {
+    if is_durable::<S>() {
+        return spawn_durable::<S, E>;
+    }
     by_size::<S, Spawn<S>>(
         spawn_plain::<S, S, Inline, E>,
         spawn_plain::<S, Box<S>, Inline, E>,
@@ -76,7 +77,7 @@ pub(super) const fn plain_spawn<S: GenServer, E: Events<S>>() -> Spawn<S> {
     )
 }
 
-fn spawn_durable<S: GenServer>(
+fn spawn_durable<S: GenServer, E: Events<S>>(
     node: &LocalNode,
     options: SpawnOptions,
     launch: Option<&mut Launch>,
@@ -84,7 +85,7 @@ fn spawn_durable<S: GenServer>(
 ) -> Arc<Process<Request<S>>> {
     let is_awaited = !matches!(&launch, Some(launch) if launch.is_deferred());
     node.spawn_with_launch(options, launch, |receiver| {
-        serve_named(receiver, args, is_awaited)
+        serve_named::<S, E>(receiver, args, is_awaited)
     })
 }
 
@@ -327,7 +328,7 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
     /// Yields, because a server that calls `continue_with` in each `handle_continue` would block
     /// other tasks, and could not be killed. Before a move, also waits until the next item of the
     /// mailbox is one that the server may take.
-    fn poll_turn(&mut self, waker: &mut task::Context<'_>) -> Poll<()> {
+    pub(super) fn poll_turn(&mut self, waker: &mut task::Context<'_>) -> Poll<()> {
         let Poll::Ready(budget) = poll_proceed(waker) else {
             return Poll::Pending;
         };
@@ -354,6 +355,32 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
         self.cx.keeper().poll_room(waker)
     }
 
+    /// Waits until a durable server may take its next message or event. Returns the call that its
+    /// keeper has kept, if any, which comes first.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    pub(super) fn poll_keeper(
+        &mut self,
+        waker: &mut task::Context<'_>,
+    ) -> Poll<Option<Box<Inbound>>> {
+        task::ready!(self.poll_room(waker));
+        let queued_ids = || enveloped::queued_ids(self.cx.process(), &self.inbox);
+        self.cx.keeper().poll_kept_call(&queued_ids, waker)
+    }
+
+    /// Tells the keeper of a durable server what has come out of the mailbox.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    pub(super) fn note_taken(&self, taken: Option<&Incoming<Request<S>>>) {
+        match taken {
+            Some(Incoming::Message(request)) => {
+                self.cx.keeper().took_request(!request.is_call());
+            }
+            Some(Incoming::Encoded(inbound)) if !is_wake_up(inbound.protocol()) => {
+                self.cx.keeper().took_request(!inbound.is_call());
+            }
+            Some(Incoming::Encoded(_) | Incoming::Info(_)) | None => {}
+        }
+    }
+
     // This is a method so that the closure of `NoEvents` captures one reference and no message.
     // The closure is stored for as long as the server waits.
     #[cfg_attr(not(debug_assertions), inline(always))]
@@ -361,25 +388,15 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
         &mut self,
         waker: &mut task::Context<'_>,
     ) -> Poll<Option<Incoming<Request<S>>>> {
-        if const { is_durable::<S>() } {
-            task::ready!(self.poll_room(waker));
-            let queued_ids = || enveloped::queued_ids(self.cx.process(), &self.inbox);
-            if let Some(call) = task::ready!(self.cx.keeper().poll_kept_call(&queued_ids, waker)) {
-                return Poll::Ready(Some(Incoming::Encoded(call)));
-            }
+        if const { is_durable::<S>() }
+            && let Some(call) = task::ready!(self.poll_keeper(waker))
+        {
+            return Poll::Ready(Some(Incoming::Encoded(call)));
         }
         let mut next = None;
         task::ready!(self.inbox.poll_next(self.cx.process(), &mut next, waker));
         if const { is_durable::<S>() && S::HAS_CASTS } {
-            match &next {
-                Some(Incoming::Message(request)) => {
-                    self.cx.keeper().took_request(!request.is_call());
-                }
-                Some(Incoming::Encoded(inbound)) if !is_wake_up(inbound.protocol()) => {
-                    self.cx.keeper().took_request(!inbound.is_call());
-                }
-                Some(Incoming::Encoded(_) | Incoming::Info(_)) | None => {}
-            }
+            self.note_taken(next.as_ref());
         }
         Poll::Ready(next)
     }
@@ -398,7 +415,10 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook, P: Held<S>, H: Handlers<S>, E:
             if const { !is_durable::<S>() } {
                 server.cx.announce_end();
             }
-            let continues = server.cx.lazy_work().is_pending() && server.do_pending_work();
+            // A server with events also needs its state to wait for a move, so `events` does that.
+            let continues = server.cx.lazy_work().is_pending()
+                && server.do_pending_work()
+                && (const { !E::EXIST } || server.cx.pending_work().has_continuation());
             if continues {
                 poll_fn(|waker| server.poll_turn(waker)).await;
                 if const { is_durable::<S>() } {
@@ -426,7 +446,7 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook, P: Held<S>, H: Handlers<S>, E:
                     match events.take_end() {
                         None => continue,
                         Some(Ok(reason)) => break Box::new(reason),
-                        Some(Err(panic)) => return server.fail(held, ExitReason::Panic(panic)),
+                        Some(Err(reason)) => return server.fail(held, reason),
                     }
                 }
 
@@ -458,7 +478,7 @@ pub(crate) fn run_loop<S: GenServer, O: ExitHook, P: Held<S>, H: Handlers<S>, E:
                     }
                     None => HandlerFuture::NOTHING,
                     Some(other) => {
-                        match into_action(other, cx, const { O::IDLE_TIMEOUT.is_some() }) {
+                        match into_action(other, cx, server.hook.idle_timeout().is_some()) {
                             Action::Call(call) => {
                                 cx.announce_call(&call);
                                 HandlerFuture::Call {

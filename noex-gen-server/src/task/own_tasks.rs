@@ -130,6 +130,8 @@ struct State {
     unfinished: Option<Arc<AtomicUsize>>,
     /// The tasks whose results the server still wants.
     awaited: SortedMap<Pid, Origin>,
+    /// Whether the server waits for events of its own.
+    has_events: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -153,6 +155,7 @@ impl Default for OwnTasks {
             tasks: Some(Vec::new()),
             unfinished: None,
             awaited: SortedMap::new(),
+            has_events: false,
         }))
     }
 }
@@ -173,11 +176,17 @@ impl OwnTasks {
         let has_lost_work = cause == Cause::Killed
             && (state.unfinished.as_ref()).is_some_and(|count| count.load(Ordering::Relaxed) > 0);
         match state.tasks.as_deref() {
+            Some(_) if state.has_events => Activity::Active,
             None | Some([]) => Activity::Idle,
             Some(_) if has_lost_work => Activity::Active,
             Some(tasks) if tasks.iter().any(|task| node.is_alive(task.pid)) => Activity::Active,
             Some(_) => Activity::HadTasks,
         }
+    }
+
+    /// Records that the server waits for its own events. They count as a stream that never ends.
+    pub(crate) fn add_events(&self) {
+        self.0.lock().has_events = true;
     }
 
     /// Sets the kind of the task that was just added.

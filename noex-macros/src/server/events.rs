@@ -56,7 +56,9 @@ impl Events {
                         `tokio::select!`, and return an enum";
             return Err(Error::new_spanned(second, hint));
         }
-        if let Some(hint) = refusal(arguments) {
+        if arguments.blocking {
+            let hint =
+                "a blocking server can't await events: use `cx.attach`, or remove `blocking`";
             return Err(Error::new_spanned(marker, hint));
         }
 
@@ -113,27 +115,6 @@ pub(super) fn expand(server: &Server) -> Option<TokenStream> {
             }
         }
     })
-}
-
-/// Returns why a server with these arguments can't have events.
-const fn refusal(arguments: &Arguments) -> Option<&'static str> {
-    if arguments.blocking {
-        Some("a blocking server can't await events: use `cx.attach`, or remove `blocking`")
-    } else if arguments.durable.is_some() || arguments.movable.is_some() {
-        Some(
-            "a durable or movable server can't have #[next], because the sources of its events \
-             can't be stored or moved: use `cx.attach`, or wait for the events in a plain server \
-             that this one owns",
-        )
-    } else if arguments.entity.is_some() {
-        Some(
-            "an entity can't have #[next], because it stops when it is idle, and no event would \
-             start it again: use `cx.attach`, or wait for the events in a plain server that this \
-             one owns",
-        )
-    } else {
-        None
-    }
 }
 
 fn handler_name(marker: &Attribute) -> syn::Result<Ident> {

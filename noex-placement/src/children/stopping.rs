@@ -231,7 +231,7 @@ impl Stopping {
                 node.post_urgent(*pid, wait_request(self.wait_limit()));
             }
             if let Some(request) = self.request_with_state() {
-                node.post(*pid, request);
+                node.post_stop(*pid, request);
                 return Ok(());
             }
             let reason = ExitReason::Shutdown;

@@ -4,23 +4,8 @@ use noex::prelude::*;
 
 struct Player;
 
-#[noex::server(entity)]
+#[noex::server(blocking)]
 impl Player {
-    fn init(_key: u32) -> Self {
-        Self
-    }
-
-    #[next(then = handle)]
-    async fn wait(&mut self) {}
-
-    fn handle(&mut self, _event: ()) {}
-}
-
-#[derive(serde::Serialize, serde::Deserialize)]
-struct Account;
-
-#[noex::server(durable, protocol = "account")]
-impl Account {
     fn init() -> Self {
         Self
     }

@@ -115,7 +115,10 @@ struct EntryGuard<E: Entity> {
 }
 
 impl<E: Entity> ExitHook for EntryGuard<E> {
-    const IDLE_TIMEOUT: Option<Duration> = E::IDLE_TIMEOUT;
+    #[inline]
+    fn idle_timeout(&self) -> Option<Duration> {
+        E::IDLE_TIMEOUT
+    }
 
     fn ended(&mut self, ending: &mut Ending<'_>) {
         if let Some(entry) = self.entry.take() {

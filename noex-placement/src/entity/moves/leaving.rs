@@ -251,7 +251,7 @@ fn ask_to_stop<'a>(
         }
         let request = stop_request(reason.clone());
         match urgency {
-            Urgency::NotAsked | Urgency::InOrder => entities.node.post(pid, request),
+            Urgency::NotAsked | Urgency::InOrder => entities.node.post_stop(pid, request),
             Urgency::Now | Urgency::EvenInInit => entities.node.post_urgent(pid, request),
         };
     }

@@ -56,7 +56,7 @@ pub(super) fn stop(entities: Entities<'_>, slot: u16, request: &dyn Fn() -> Info
         entities.visit_if_needed(slot);
         let mut asked = Vec::new();
         for (_, pid) in slot.running() {
-            if entities.node.post(pid, request()) {
+            if entities.node.post_stop(pid, request()) {
                 asked.push(pid);
             }
         }
