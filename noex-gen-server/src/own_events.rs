@@ -15,9 +15,9 @@ use crate::{Context, Flow, GenServer};
 /// this trait, and turn it on with [`GenServer::OWN_EVENTS`].
 ///
 /// Events come before queued messages, but neither can starve the other: a message is handled after
-/// at most 32 events, and after each event whose handler had to wait. Once the server is asked to
-/// stop, it gets at most one more event. See "Wait for events in a server's own state" in
-/// `noex::guide`.
+/// at most 32 events, and after a slow event, messages get up to as much time as it took. Once the
+/// server is asked to stop, it gets at most one more event. See "Wait for events in a server's own
+/// state" in `noex::guide`.
 ///
 /// An entity, or a durable or movable server, keeps its sources in `#[serde(skip)]` fields, and
 /// opens them in a continuation after each start. In a durable server, an event's handler commits
@@ -79,6 +79,10 @@ use crate::{Context, Flow, GenServer};
 /// # }
 /// ```
 pub trait HasEvents<E>: GenServer {
+    /// Whether queued messages come before events. An event then waits for up to 32 messages. With
+    /// the macro, write `#[next(then = handler, mailbox_first)]`.
+    const MAILBOX_FIRST: bool = false;
+
     /// Waits for the next event. The server calls this method whenever it is ready for a message.
     ///
     /// # Cancel safety

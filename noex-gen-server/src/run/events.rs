@@ -11,6 +11,7 @@ use noex_core::explorer::{self, Callback};
 use noex_core::inspect::MessageKind;
 use noex_core::mailbox::Incoming;
 use noex_core::process::{Turns, catch_future};
+use tokio::time::Instant;
 
 use crate::durable::is_durable;
 use crate::lifecycle::ending::ExitHook;
@@ -103,7 +104,7 @@ impl<S: HasEvents<E>, E: Send + 'static, H: Handlers<S>> Events<S> for Own<E, H>
 
     fn new() -> Self {
         Self {
-            turns: Turns::default(),
+            turns: Turns::new(<S as HasEvents<E>>::MAILBOX_FIRST),
             stage: Stage::Starting,
             end: None,
             types: PhantomData,
@@ -210,6 +211,7 @@ async fn handle_events<S: HasEvents<E>, O: ExitHook, E: Send, H: Handlers<S>>(
             server.cx.pending_work().note_own_message();
         }
         server.cx.announce(Callback::Event);
+        let mut waits_since = None;
         let mut flow = {
             let cx = &mut server.cx;
             let mut handler = pin!(H::place(|| S::handle_event(state, event, cx)));
@@ -219,11 +221,14 @@ async fn handle_events<S: HasEvents<E>, O: ExitHook, E: Send, H: Handlers<S>>(
                 {
                     return Poll::Ready(flow);
                 }
-                turns.handle_pause();
+                waits_since.get_or_insert_with(Instant::now);
                 Poll::Pending
             })
             .await
         };
+        if let Some(since) = waits_since {
+            turns.handle_slow_event(since.elapsed());
+        }
         if const { is_durable::<S>() } {
             flow = match server.cx.save(state, flow) {
                 Ok(flow) => flow,

@@ -21,6 +21,13 @@ pub(crate) struct Events {
     next: Ident,
     ty: Type,
     handler: Handler,
+    mailbox_first: bool,
+}
+
+/// The arguments of `#[next(…)]`.
+struct Marker {
+    handler: Ident,
+    mailbox_first: bool,
 }
 
 /// Returns `true` for `#[next(then …)]`. Any other `next` may be the attribute of another crate.
@@ -37,7 +44,8 @@ pub(crate) fn handler_names(block: &ItemImpl) -> Vec<Ident> {
     let attrs = functions(block).flat_map(|function| &function.attrs);
     attrs
         .filter(|attr| is_marker(attr))
-        .filter_map(|marker| handler_name(marker).ok())
+        .filter_map(|attr| read_marker(attr).ok())
+        .map(|marker| marker.handler)
         .collect()
 }
 
@@ -62,10 +70,12 @@ impl Events {
             return Err(Error::new_spanned(marker, hint));
         }
 
+        let marker = read_marker(marker)?;
         Ok(Some(Self {
             next: next.sig.ident.clone(),
             ty: replace_self_type(&event_type(next)?, &block.self_ty)?,
-            handler: read_handler(&handler_name(marker)?, block)?,
+            handler: read_handler(&marker.handler, block)?,
+            mailbox_first: marker.mailbox_first,
         }))
     }
 }
@@ -85,6 +95,7 @@ pub(super) fn expand(server: &Server) -> Option<TokenStream> {
         next,
         ty: event_type,
         handler,
+        mailbox_first,
     } = server.events.as_ref()?;
     let ty = &server.ty;
     let (parameters, _, clause) = server.generics.split_for_impl();
@@ -100,6 +111,8 @@ pub(super) fn expand(server: &Server) -> Option<TokenStream> {
         #[automatically_derived]
         #allow_attribute
         impl #parameters __noex::gen_server::HasEvents<#event_type> for #ty #clause {
+            const MAILBOX_FIRST: bool = #mailbox_first;
+
             fn next_event(
                 &mut self,
             ) -> impl ::core::future::Future<Output = #event_type> + ::core::marker::Send {
@@ -117,14 +130,23 @@ pub(super) fn expand(server: &Server) -> Option<TokenStream> {
     })
 }
 
-fn handler_name(marker: &Attribute) -> syn::Result<Ident> {
-    let name = marker.parse_args_with(|input: syn::parse::ParseStream<'_>| {
+fn read_marker(attr: &Attribute) -> syn::Result<Marker> {
+    let marker = attr.parse_args_with(|input: syn::parse::ParseStream<'_>| {
         input.parse::<Ident>()?;
         input.parse::<Token![=]>()?;
-        input.parse::<Ident>()
+        let handler = input.parse()?;
+        let mailbox_first = input.parse::<Option<Token![,]>>()?.is_some();
+        if mailbox_first && input.parse::<Ident>()? != "mailbox_first" {
+            return Err(input.error("unknown option"));
+        }
+        Ok(Marker {
+            handler,
+            mailbox_first,
+        })
     });
-    let hint = "name the method that handles the events: write `#[next(then = handle_event)]`";
-    name.map_err(|_not_a_name| Error::new_spanned(marker, hint))
+    let hint = "name the method that handles the events: write `#[next(then = handle_event)]`, or \
+                `#[next(then = handle_event, mailbox_first)]`";
+    marker.map_err(|_malformed| Error::new_spanned(attr, hint))
 }
 
 fn event_type(next: &ImplItemFn) -> syn::Result<Type> {
