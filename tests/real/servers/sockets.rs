@@ -1,13 +1,18 @@
-//! The client of `docs/guide/sockets.md`, against peers that echo, hang or misbehave.
+//! The client of `docs/guide/sockets.md`, against peers that echo, are slow, hang or misbehave.
 
+use std::cell::Cell;
 use std::num::NonZeroUsize;
 
+use futures_util::StreamExt;
 use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
 use noex::process::SpawnOptions;
 use noex_testkit::TIMEOUT;
 use tokio::io::copy;
 use tokio::net::TcpSocket;
-use tokio::time::timeout;
+use tokio::sync::mpsc;
+use tokio::task::yield_now;
+use tokio::time::{sleep, timeout};
 
 // From here to the helpers, this is the code of the page.
 use std::collections::VecDeque;
@@ -24,20 +29,34 @@ const UNSENT_MAX: usize = 64 * 1024;
 const WAITING_MAX: usize = 4096;
 const ANSWER_MAX: usize = 16 * 1024 * 1024;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a request should wait at the peer. Keep it below half of the callers' timeout.
+const DELAY_TARGET: Duration = Duration::from_secs(2);
 
 struct Client {
     socket: TcpStream,
     unsent: BytesMut,
     received: BytesMut,
-    /// The callers of the requests that have no answer yet, oldest first.
-    waiting: VecDeque<ReplyTo<Vec<u8>>>,
-    /// When the peer is overdue with its next answer.
+    bytes_written: u64,
+    /// The requests that have no answer yet, oldest first.
+    waiting: VecDeque<Waiting>,
+    /// How many requests may wait for their answers.
+    window: usize,
+    /// When the connection counts as dead, unless it makes progress.
     deadline: Instant,
+}
+
+struct Waiting {
+    reply: ReplyTo<Vec<u8>>,
+    since: Instant,
+    /// How many requests were waiting, including this one.
+    place: usize,
+    /// The value of `bytes_written` once this request is written.
+    end: u64,
 }
 
 enum Progress {
     Read(usize),
-    Written,
+    Written(usize),
 }
 
 #[noex::server]
@@ -47,7 +66,9 @@ impl Client {
             socket,
             unsent: BytesMut::new(),
             received: BytesMut::new(),
+            bytes_written: 0,
             waiting: VecDeque::new(),
+            window: 1024,
             deadline: Instant::now(),
         }
     }
@@ -59,12 +80,21 @@ impl Client {
         reply: ReplyTo<Vec<u8>>,
         cx: &mut Context<Self>,
     ) -> Flow {
+        if cx.deadline().is_some_and(|at| at < self.answer_expected()) {
+            reply.fail(CallError::Timeout);
+            return Flow::Continue;
+        }
         if !self.is_busy() {
             self.deadline = Instant::now() + ANSWER_TIMEOUT;
         }
-        self.waiting.push_back(reply);
         self.unsent.put_u64(frame.len() as u64);
         self.unsent.put_slice(&frame);
+        self.waiting.push_back(Waiting {
+            reply,
+            since: Instant::now(),
+            place: self.waiting.len() + 1,
+            end: self.bytes_written + self.unsent.len() as u64,
+        });
 
         // Backpressure: further requests stay in the mailbox until there is room.
         let result = self.transfer_while(Self::is_full).await;
@@ -78,9 +108,9 @@ impl Client {
         let (mut reader, mut writer) = self.socket.split();
         tokio::select! {
             biased;
-            read = reader.read_buf(&mut self.received) => Ok(Progress::Read(read?)),
+            read = reader.read_buf(&mut self.received) => read.map(Progress::Read),
             written = writer.write_buf(&mut self.unsent), if !self.unsent.is_empty() => {
-                written.map(|_| Progress::Written)
+                written.map(Progress::Written)
             }
             () = sleep_until(self.deadline), if is_busy => {
                 Err(io::Error::new(io::ErrorKind::TimedOut, "the peer does not answer"))
@@ -92,8 +122,19 @@ impl Client {
     fn handle_progress(&mut self, progress: io::Result<Progress>) -> io::Result<()> {
         match progress? {
             Progress::Read(0) => Err(io::Error::other("the peer has closed the connection")),
-            Progress::Read(_) => self.answer_callers(),
-            Progress::Written => Ok(()),
+            Progress::Read(_) => {
+                self.deadline = Instant::now() + ANSWER_TIMEOUT;
+                self.answer_callers()
+            }
+            Progress::Written(count) => {
+                // Later requests don't count, or they would keep a silent peer's connection open.
+                let oldest = self.waiting.front();
+                if oldest.is_none_or(|oldest| self.bytes_written < oldest.end) {
+                    self.deadline = Instant::now() + ANSWER_TIMEOUT;
+                }
+                self.bytes_written += count as u64;
+                Ok(())
+            }
         }
     }
 
@@ -116,11 +157,18 @@ impl Client {
     }
 
     fn is_full(&self) -> bool {
-        self.unsent.len() > UNSENT_MAX || self.waiting.len() >= WAITING_MAX
+        self.unsent.len() > UNSENT_MAX || self.waiting.len() >= self.window
     }
 
     fn is_busy(&self) -> bool {
         !self.waiting.is_empty() || !self.unsent.is_empty()
+    }
+
+    /// When a new request would have its answer, with a margin.
+    fn answer_expected(&self) -> Instant {
+        let oldest = self.waiting.front();
+        let delay = oldest.map_or(Duration::ZERO, |oldest| oldest.since.elapsed());
+        Instant::now() + delay.min(DELAY_TARGET).mul_f64(1.25)
     }
 
     fn answer_callers(&mut self) -> io::Result<()> {
@@ -132,14 +180,22 @@ impl Client {
             if self.received.len() < 8 + length {
                 break;
             }
-            let Some(caller) = self.waiting.pop_front() else {
+            let Some(request) = self.waiting.pop_front() else {
                 return Err(io::Error::other("the answer has no request"));
             };
             self.received.advance(8);
-            caller.send(self.received.split_to(length).to_vec());
-            self.deadline = Instant::now() + ANSWER_TIMEOUT;
+            request.reply.send(self.received.split_to(length).to_vec());
+            self.resize_window(request.place, request.since.elapsed());
         }
         Ok(())
+    }
+
+    /// The peer has answered `count` requests in `time`. Only a late answer shrinks the window.
+    fn resize_window(&mut self, count: usize, time: Duration) {
+        let fitting = (count as f64 * DELAY_TARGET.div_duration_f64(time)).ceil() as usize;
+        if time > DELAY_TARGET || fitting > self.window {
+            self.window = fitting.min(WAITING_MAX);
+        }
     }
 }
 
@@ -278,4 +334,144 @@ async fn a_peer_that_answers_early_and_then_stops_reading_times_out() {
     let reason = client.ended().await.to_string();
     assert!(reason.contains("does not answer"), "{reason}");
     drop(answer);
+}
+
+const MILLISECOND: Duration = Duration::from_millis(1);
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Works on each request for `work`, one after the other. Its echo then travels for `distance`.
+async fn slow_echo(mut peer: TcpStream, work: Duration, distance: Duration) {
+    let (mut reader, mut writer) = peer.split();
+    let (tx, mut answers) = mpsc::channel(2 * WAITING_MAX);
+    let read = async {
+        let mut done = Instant::now();
+        let mut request = [0; 12];
+        while reader.read_exact(&mut request).await.is_ok() {
+            done = done.max(Instant::now()) + work;
+            tx.try_send((done + distance, request)).unwrap();
+        }
+    };
+    let write = async {
+        while let Some((due, answer)) = answers.recv().await {
+            sleep_until(due).await;
+            writer.write_all(&answer).await.unwrap();
+        }
+    };
+    // A paused clock jumps to the next timer even if a socket is ready, so keep the jumps short.
+    let tick = async {
+        loop {
+            sleep(5 * MILLISECOND).await;
+        }
+    };
+    tokio::join!(read, write, tick);
+}
+
+/// Lets `callers` call in a loop. Returns the number of answers in each of the `periods`.
+async fn answers_in(
+    periods: &[Duration],
+    callers: u32,
+    work: Duration,
+    distance: Duration,
+) -> Vec<u32> {
+    let (socket, peer) = connection(None).await;
+    let client = Client::start(socket).await.unwrap();
+    let answers = Cell::new(0);
+    let call = async |number| {
+        loop {
+            match client.request(frame(number, 4)).await {
+                Ok(answer) => {
+                    assert_eq!(answer, frame(number, 4));
+                    answers.set(answers.get() + 1);
+                }
+                Err(error) => assert!(matches!(error, CallError::Timeout | CallError::Full)),
+            }
+        }
+    };
+    let mut calls = FuturesUnordered::from_iter((0..callers).map(call));
+
+    let mut counts = Vec::new();
+    let count = async {
+        for period in periods {
+            sleep(*period).await;
+            counts.push(answers.take());
+        }
+    };
+    tokio::select! {
+        () = count => {}
+        _ = calls.next() => {}
+        () = slow_echo(peer, work, distance) => {}
+    }
+    assert_eq!(counts.len(), periods.len());
+    counts
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c105_an_overloaded_peer_keeps_answering_calls_in_time() {
+    let _node = Node::start_local().await;
+    for callers in [550, 800, 4_000] {
+        let periods = [15 * SECOND, 5 * SECOND];
+        let counts = answers_in(&periods, callers, 10 * MILLISECOND, Duration::ZERO).await;
+        // The peer can answer 500 requests in the second period.
+        assert!(counts[1] >= 450, "{callers} callers: {counts:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c105_a_fast_and_distant_peer_answers_each_caller_in_each_round_trip() {
+    let _node = Node::start_local().await;
+    for distance in [200 * MILLISECOND, 1_500 * MILLISECOND] {
+        let periods = [distance * 3 / 2, 4 * distance];
+        let counts = answers_in(&periods, 800, Duration::ZERO, distance).await;
+        assert_eq!(counts, [800, 4 * 800]);
+    }
+}
+
+/// Keeps the paused clock from advancing until `future` is ready.
+async fn in_no_time<T>(future: impl Future<Output = T>) -> T {
+    let mut future = std::pin::pin!(future);
+    loop {
+        tokio::select! {
+            output = &mut future => return output,
+            () = yield_now() => {}
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c105_a_slow_upload_and_a_slow_download_keep_the_connection() {
+    const SIZE: usize = 16_000_000;
+    let _node = Node::start_local().await;
+    let (socket, mut peer) = connection(Some(128 * 1024)).await;
+    let client = Client::start(socket).await.unwrap();
+    let answer = client.request(vec![7; SIZE]).timeout(60 * SECOND).enqueue();
+
+    // Each direction moves 1 MB in a second.
+    let mut part = vec![0; SIZE / 32];
+    let length = in_no_time(peer.read_u64()).await.unwrap();
+    for _ in 0..32 {
+        sleep(SECOND / 2).await;
+        in_no_time(peer.read_exact(&mut part)).await.unwrap();
+    }
+    in_no_time(peer.write_u64(length)).await.unwrap();
+    for _ in 0..32 {
+        sleep(SECOND / 2).await;
+        in_no_time(peer.write_all(&part)).await.unwrap();
+    }
+    assert!(in_no_time(answer).await.unwrap() == vec![7; SIZE]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn later_requests_do_not_keep_the_connection_of_a_silent_peer_open() {
+    let _node = Node::start_local().await;
+    let (socket, _peer) = connection(None).await;
+    let client = Client::start(socket).await.unwrap();
+    for number in 0..3 {
+        let answer = client.request(frame(number, 4)).timeout(3 * SECOND).await;
+        assert_eq!(answer, Err(CallError::Timeout));
+    }
+    let reason = timeout(2 * SECOND, client.ended())
+        .await
+        .unwrap()
+        .to_string();
+    assert!(reason.contains("does not answer"), "{reason}");
 }
