@@ -577,7 +577,8 @@ pub use noex_macros::protocol;
 /// - `#[presence]` runs when the server's connections have changed.
 /// - `#[next(then = handler)]` marks an async method that waits for an event in the server's own
 ///   state, usually with `tokio::select!`. The method must be cancel-safe. `handler` has no
-///   attribute, and is written like a `#[cast]` method with the event as its parameter. See
+///   attribute, and is written like a `#[cast]` method with the event as its parameter. Events
+///   come before queued messages, unless you add `mailbox_first` after the handler's name. See
 ///   [`HasEvents`](gen_server::HasEvents).
 /// - `#[terminate]` runs when the server stops, and can take `reason: &ExitReason`. See
 ///   [`GenServer::terminate`].
