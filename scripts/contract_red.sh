@@ -345,7 +345,7 @@ programs_of() {
         case $package/$target in
             noex-tests/real)
                 printf '%s\n' --example={test_{node,store_node,old_build,new_build},service} \
-                    --example={auction,cluster} --bin=noex
+                    --example={auction,cluster,gateway} --bin=noex
                 ;;
         esac
     done

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Follows the tutorial as a new user does: builds the program of each chapter in a new project, with
 # the dependencies that the tutorial names, runs it, and compares its output with the chapter.
-# The programs of README.md run in the same project.
+# The programs of README.md run in the same project, and the versions of the gateway are built in it.
 #
 # usage: scripts/tutorial.sh [--dependencies]
 #
@@ -68,14 +68,20 @@ begin() {
     build
 }
 
-# `apply_diff N` changes the library as the Nth `diff` block of the chapter says.
+# `apply_diff N [FILE]` changes the file, or the library, as the Nth `diff` block of the chapter says.
+# An empty line ends a hunk.
 apply_diff() {
-    local code old new
-    code=$(<src/lib.rs)
-    old=$(block diff "$1" | sed -n 's/^-//p')
-    new=$(block diff "$1" | sed -n 's/^+//p')
-    [[ $code == *"$old"* ]] || fail "the shop lacks $old"
-    printf '%s\n' "${code%%"$old"*}$new${code#*"$old"}" >src/lib.rs
+    local file=${2-src/lib.rs} code line old='' new=''
+    code=$(<"$file")$'\n'
+    while IFS= read -r line; do
+        [[ $line != [-\ ]* ]] || old+=${line:1}$'\n'
+        [[ $line != [+\ ]* ]] || new+=${line:1}$'\n'
+        [[ -z $line ]] || continue
+        [[ $code == *"$old"* ]] || fail "$file lacks $old"
+        code=${code%%"$old"*}$new${code#*"$old"}
+        old='' new=''
+    done < <(block diff "$1" && echo)
+    printf %s "$code" >"$file"
 }
 
 prints_its_output() {
@@ -212,6 +218,19 @@ refuses_unknown_keys
 kill "$server"
 wait "$server" || fail 'the program has failed'
 ! has viewer.out 'data: 6' || fail 'a repeated order reserves again'
+
+# The last step leads to the example, which has a test of its own.
+chapter=from-one-process.md
+printf '%s\n' 'anyhow = "1"' 'serde_json = "1"' | sed -i '/^\[dependencies\]/r /dev/stdin' Cargo.toml
+cp "$repository/examples/gateway/exchange.rs" src
+cp "$repository/examples/gateway/one_process.rs" src/main.rs
+for step in 1 2 3; do
+    build
+    apply_diff "$step" src/main.rs
+done
+diff src/main.rs "$repository/examples/gateway/main.rs" || fail 'the steps lead to another program'
+rm src/exchange.rs
+chapter=in-a-web-server.md change_dependencies
 
 begin cluster.md
 start_postgres

@@ -105,6 +105,7 @@ fn every_snippet_of_the_guide_is_compiled_and_run() {
         // Its test needs two crates, so only `scripts/tutorial.sh` can compile it.
         "docs/guide/next-version.md",
         "examples/agents/session.rs",
+        "examples/gateway/one_process.rs",
         "examples/traces/export.rs",
         "examples/traces/telemetry.rs",
         "tests/programs/store/sign_up.rs",
@@ -160,6 +161,32 @@ fn the_tests_of_recipes_have_the_code_of_their_pages() {
             assert!(is_run, "{page}: no test runs\n{code}");
         }
     }
+}
+
+/// Returns the lines of a hunk that are marked with `sign`, or that are unchanged.
+fn side_of_hunk(hunk: &str, sign: char) -> String {
+    let lines = hunk.lines();
+    Vec::from_iter(lines.filter_map(|line| line.strip_prefix([' ', sign]))).join("\n")
+}
+
+/// `scripts/tutorial.sh` compiles the versions before the last one.
+#[test]
+fn the_steps_of_the_gateway_have_their_stated_sizes_and_lead_to_the_example() {
+    let files = Files::read();
+    let page = &files.0["docs/guide/from-one-process.md"];
+    let mut program = files.0["examples/gateway/one_process.rs"].clone();
+    let mut sizes = page.lines().filter(|line| line.contains("](#step-"));
+    for diff in between(page, "```diff\n", '`') {
+        for hunk in diff.split("\n\n") {
+            let old = side_of_hunk(hunk, '-');
+            assert_eq!(program.matches(&old).count(), 1, "{hunk}");
+            program = program.replace(&old, &side_of_hunk(hunk, '+'));
+        }
+        let count = |sign| diff.lines().filter(|line| line.starts_with(sign)).count();
+        let size = format!("| {} | {} |", count('-'), count('+'));
+        assert!(sizes.next().unwrap().ends_with(&size), "{size}");
+    }
+    assert_eq!(program, files.0["examples/gateway/main.rs"]);
 }
 
 /// `scripts/tutorial.sh` runs the programs of README.md, and so those of the crate's documentation.

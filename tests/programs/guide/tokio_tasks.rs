@@ -81,7 +81,7 @@ enum Event {
     Tick,
 }
 
-#[noex::server(local)]
+#[noex::server]
 impl Crawler {
     fn init() -> Self {
         Self { downloads: JoinSet::new(), progress: every_second(), bytes: 0 }

@@ -11,6 +11,7 @@ mod chat;
 pub(crate) mod cluster;
 mod engine;
 mod game;
+mod gateway;
 mod import;
 mod load;
 mod orders;
