@@ -234,13 +234,31 @@ tests:
       - { eval_time: 60m, expr: 'count(ALERTS{alertname="NoexStateLost",alertstate="firing"})', exp_samples: [{ value: 1 }] }
       - { eval_time: 75m, expr: 'count(ALERTS{alertname="NoexStateLost"})', exp_samples: [] }
 
+  # From minute 2 to 5, b can't reach c, for changing causes.
+  - interval: 1m
+    input_series:
+      - { series: 'noex_peer_unreachable{job="shop",instance="b",peer="c@h:1",cause="refused"}', values: _x2 1 stale }
+      - { series: 'noex_peer_unreachable{job="shop",instance="b",peer="c@h:1",cause="dropped"}', values: _x3 1x2 stale }
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: NoexPathBroken
+        exp_alerts:
+          - exp_labels: { job: shop, instance: b, peer: 'c@h:1', severity: critical }
+            exp_annotations:
+              summary: b can't reach c@h:1, although both are up
+              runbook: docs/guide/troubleshooting.md#a-node-is-up-but-calls-to-it-fail
+    promql_expr_test:
+      - { eval_time: 1m, expr: 'count(ALERTS{alertname="NoexPathBroken"})', exp_samples: [] }
+      - { eval_time: 5m, expr: 'count(ALERTS{alertname="NoexPathBroken",alertstate="firing"})', exp_samples: [{ value: 1 }] }
+      - { eval_time: 6m, expr: 'count(ALERTS{alertname="NoexPathBroken"})', exp_samples: [] }
+
   # Each of these events has happened long ago, and happens again in minute 11.
   - interval: 1m
     input_series:
       - { series: 'noex_uptime_seconds{job="shop",instance="a"}', values: 9000+60x12 }
       - { series: 'noex_events_total{job="shop",instance="a",event="node_crashed"}', values: 1x10 2x1 }
       - { series: 'noex_events_total{job="shop",instance="a",event="wrong_secret"}', values: 1x10 2x1 }
-      - { series: 'noex_events_total{job="shop",instance="a",event="node_unreachable"}', values: 1x10 2x1 }
+      - { series: 'noex_events_total{job="shop",instance="a",event="incompatible_node"}', values: 1x10 2x1 }
       - { series: 'noex_events_total{job="shop",instance="a",event="secret_not_loaded"}', values: 1x10 2x1 }
       - { series: 'noex_events_total{job="shop",instance="a",event="clock_skew"}', values: 1x10 2x1 }
       - { series: 'noex_events_total{job="shop",instance="a",event="node_paused"}', values: 1x10 2x1 }

@@ -79,6 +79,15 @@ groups:
           summary: '{{ $labels.instance }} does not see all nodes that are ready'
           runbook: docs/guide/troubleshooting.md#nodes-dont-connect
 
+      # The cause can change between scrapes, which must not restart the wait.
+      - alert: NoexPathBroken
+        expr: max without (cause) (noex_peer_unreachable) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} can''t reach {{ $labels.peer }}, although both are up'
+          runbook: docs/guide/troubleshooting.md#a-node-is-up-but-calls-to-it-fail
+
       - alert: NoexNodeLost
         expr: max by (job, event) (noex:recent_events{event=~"node_crashed|node_timed_out"}) > 0
         labels: { severity: warning }
@@ -94,7 +103,7 @@ groups:
           runbook: docs/guide/troubleshooting.md#nodes-dont-connect
 
       - alert: NoexConnectionsFail
-        expr: noex:recent_events{event=~"node_unreachable|incompatible_node|network_failed"} > 0
+        expr: noex:recent_events{event=~"incompatible_node|network_failed"} > 0
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} reports {{ $labels.event }}'

@@ -23,6 +23,7 @@ use crate::net::{
 use crate::node_info::{NodeInfo, SessionStats, Snapshot, Stats};
 use crate::node_info_server::{self, NodeInfoServer};
 use crate::proto::membership::Status;
+use crate::proto::paths::PathFault;
 use crate::router::ClusterRouter;
 use crate::secret::{Secret, StaticKey};
 use crate::seed_routes::SeedRoutes;
@@ -509,6 +510,13 @@ impl Cluster {
             .flat_map(|node| node.peers())
             .filter_map(|peer| self.0.view.router.session_stats(peer))
             .collect()
+    }
+
+    /// Returns the nodes that are up, but that this node can't reach, sorted by ID.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn broken_paths(&self) -> Vec<(NodeId, PathFault)> {
+        self.0.view.broken_paths()
     }
 
     /// Subscribes to cluster events. The stream does not include earlier events.

@@ -53,4 +53,6 @@ pub use node_info::{NodeInfo, NodeStatus, SessionStats, Snapshot, Stats};
 #[doc(hidden)]
 pub use proto::handshake::NextVersion;
 pub use proto::membership::Status;
+#[doc(hidden)]
+pub use proto::paths::PathFault;
 pub use secret::{Secret, SecretError};

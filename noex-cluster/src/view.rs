@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use crate::event::{ClusterEvent, Events};
 use crate::node_info::{NodeInfo, NodeStatus, Stats};
 use crate::proto::membership::{NodeStats, Status};
+use crate::proto::paths::PathFault;
 use crate::router::ClusterRouter;
 
 /// The maximum number of events that wait for a subscriber before it misses some.
@@ -42,6 +43,8 @@ struct Member {
     status: NodeStatus,
     stats: NodeStats,
     heard_at: Instant,
+    /// Why this node can't reach the member, although it is up.
+    fault: Option<PathFault>,
 }
 
 impl View {
@@ -65,6 +68,7 @@ impl View {
             status: NodeStatus::Up,
             stats,
             heard_at,
+            fault: None,
         };
         let info = info(&member);
         self.members.lock().insert(peer.id.clone(), member);
@@ -74,6 +78,7 @@ impl View {
     /// Records that a node is down, and sends the event.
     pub(crate) fn down(&self, peer: &Peer, reason: NodeDownReason) {
         if let Some(member) = self.members.lock().get_mut(&peer.id) {
+            member.fault = None;
             member.status = match reason {
                 NodeDownReason::GracefulShutdown => NodeStatus::Left,
                 _ => NodeStatus::Down,
@@ -96,6 +101,13 @@ impl View {
         {
             member.stats = stats;
             member.heard_at = measured_at;
+        }
+    }
+
+    /// Records whether the path to a member that is up is broken.
+    pub(crate) fn set_fault(&self, node: &NodeId, fault: Option<PathFault>) {
+        if let Some(member) = self.members.lock().get_mut(node) {
+            member.fault = fault;
         }
     }
 
@@ -160,6 +172,17 @@ impl View {
     /// The members that are or were up.
     pub(crate) fn nodes(&self) -> Vec<NodeInfo> {
         self.members.lock().values().map(info).collect()
+    }
+
+    /// The members that are up, but can't be reached.
+    pub(crate) fn broken_paths(&self) -> Vec<(NodeId, PathFault)> {
+        let mut paths = Vec::new();
+        for (node, member) in self.members.lock().iter() {
+            if let Some(fault) = &member.fault {
+                paths.push((node.clone(), fault.clone()));
+            }
+        }
+        paths
     }
 
     /// What is known about a member that is or was up.

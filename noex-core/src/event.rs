@@ -66,7 +66,7 @@ kinds! {
     NodeTimedOut = "node_timed_out",
     /// Heartbeats from another node are overdue, but that node is not yet considered down.
     NodeSuspected = "node_suspected",
-    /// Another node is up, but does not answer at the address that it advertises.
+    /// Another node is up, but this node can't reach it.
     NodeUnreachable = "node_unreachable",
     /// The wall clocks of this node and another node differ by more than 10 s.
     ClockSkew = "clock_skew",

@@ -92,6 +92,12 @@ function useVisibility() {
 
 export const nodeName = (moment, id) => moment.nodes.find((node) => node.id === id)?.name ?? id;
 
+// Says which nodes this one can't reach, if there are any.
+export function brokenPaths(moment, { unreachable }) {
+  const names = Object.keys(unreachable ?? {}).map((id) => nodeName(moment, id));
+  return names.length > 0 ? `can't reach ${names.join(', ')}` : null;
+}
+
 // The placement that has the worst problem, or else the largest one.
 export const firstPlacement = ({ placement, troubled_placement }) =>
   placement.find(({ supervisor }) => supervisor === troubled_placement) ?? placement[0];

@@ -321,6 +321,14 @@ fn membership(out: &mut Exposition, state: &State) {
     }
 
     out.metric(
+        "noex_peer_unreachable",
+        "1 while the peer is up, but this node can't reach it.",
+    );
+    for (peer, fault) in state.cluster.broken_paths().iter().take(LABELS_MAX) {
+        out.sample(&[("peer", &peer.to_string()), ("cause", fault.name())], 1);
+    }
+
+    out.metric(
         "noex_peer_left",
         "1 if the peer has left the cluster gracefully, and is not back.",
     );

@@ -74,9 +74,8 @@ impl Dialer {
             Ok(event) => self.report(event).await,
             Err(how) => {
                 noex_core::debug!(%to, ?how, "dial failed");
-                match &to {
-                    Endpoint::Address(address) => self.log_unreachable_seed(*address, &how),
-                    Endpoint::Node(node) => self.log_unreachable_member(node, &how),
+                if let Endpoint::Address(address) = &to {
+                    self.log_unreachable_seed(*address, &how);
                 }
                 self.report(DriverEvent::DialFailed { dial, how }).await;
             }
@@ -93,24 +92,6 @@ impl Dialer {
                 warn, self.identity.local, EventKind::BadSetting, %address,
                 "remote seed, but no cluster secret: this node listens on loopback only, and nodes \
                  with a secret refuse it; set the same NOEX_SECRET on all nodes"
-            );
-        }
-    }
-
-    /// Logs that a member does not answer this node's dials, although it is up because other nodes
-    /// can reach it. A refused connection is not logged here, because it is the normal sign of a
-    /// crashed node.
-    fn log_unreachable_member(&self, node: &NodeId, how: &DialFailure) {
-        let own = &self.identity.local;
-        let is_up = || own.peers().iter().any(|peer| peer.id == *node);
-        if *how == DialFailure::NoAnswer
-            && is_up()
-            && self.unreachable.is_due(Endpoint::Node(node.clone()))
-        {
-            report!(
-                warn, own, EventKind::NodeUnreachable, %node,
-                "node is up but does not answer at its address: calls to it fail; check the \
-                 address that it advertises, DNS caches and the firewall"
             );
         }
     }

@@ -34,6 +34,7 @@ use crate::proto::membership::{
     DialId, Endpoint, HANDSHAKE_TIMEOUT, Input, Machine, Message, NodeStats, Output, SessionId,
     Status, Via,
 };
+use crate::proto::paths::{PathMonitor, PathOutput};
 use crate::proto::wire::{AcceptVerdict, Refusal};
 use crate::router::ClusterRouter;
 use crate::view::View;
@@ -47,6 +48,7 @@ const READ_TURNS: usize = 4;
 #[derive(Debug)]
 pub(super) struct Driver {
     pub(super) machine: Machine,
+    pub(super) paths: PathMonitor,
     pub(super) node: LocalNode,
     pub(super) identity: Arc<Identity>,
     pub(super) view: Arc<View>,
@@ -90,6 +92,7 @@ impl Driver {
             }
 
             let due = self.machine.poll_timeout();
+            let paths_due = self.paths.poll_timeout();
             let far = now() + Duration::from_hours(1);
             tokio::select! {
                 biased;
@@ -115,6 +118,7 @@ impl Driver {
                     self.handle_event(event);
                 }
                 () = sleep_until(due.unwrap_or(far).into()) => {}
+                () = sleep_until(paths_due.unwrap_or(far).into()) => self.check_paths(),
                 () = sleep_until(self.idleness.timeout().into()) => self.check_idle_sessions(),
             }
 
@@ -201,7 +205,30 @@ impl Driver {
     }
 
     fn feed(&mut self, input: Input) {
-        self.machine.handle_input(input, now());
+        let now = now();
+        self.paths.handle_input(&input, now);
+        self.machine.handle_input(input, now);
+    }
+
+    fn check_paths(&mut self) {
+        self.paths.handle_timeout(now());
+        self.perform_path_outputs();
+    }
+
+    fn perform_path_outputs(&mut self) {
+        while let Some(output) = self.paths.poll_output() {
+            match output {
+                PathOutput::Broken { node, fault } => {
+                    self.notices.log_broken_path(&self.node, &node, &fault);
+                    self.view.set_fault(&node, Some(fault));
+                }
+                PathOutput::Healed { node } => {
+                    operator_log::log_healed_path(&node);
+                    self.view.set_fault(&node, None);
+                }
+                PathOutput::Dial { peer } => self.feed(Input::Wanted { peer }),
+            }
+        }
     }
 
     /// Turns an event from another task into an input for the membership machine, and stores the
@@ -296,6 +323,8 @@ impl Driver {
             .store(self.machine.member_count(), Ordering::Relaxed);
 
         while let Some(output) = self.machine.poll_output() {
+            self.paths.handle_output(&output, now());
+            self.perform_path_outputs();
             match output {
                 Output::Resolve { seed } => self.resolve(seed),
                 Output::Dial { dial, to } => self.dial(dial, to),
@@ -369,6 +398,9 @@ impl Driver {
 
     fn close(&mut self, session: SessionId) {
         if let Some(streams) = self.sessions.remove(&session) {
+            if streams.keep_alive.has_stalled() {
+                self.paths.handle_stall(&streams.greeting.peer.id, now());
+            }
             streams.close();
         }
     }

@@ -5,6 +5,7 @@
 //! lane is written on the application's runtime, which may be too busy for that. The frames on the
 //! control connection then say so, and the peer keeps waiting.
 
+use std::io::ErrorKind;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
 use super::stream::{SecureReader, SecureStream, StreamError};
 use super::tcp_timeouts::set_tcp_timeouts;
-use crate::proto::membership::Stream;
+use crate::proto::membership::{Rules, Stream};
 
 /// How many intervals a connection may be silent beyond the miss threshold. With them, a node that
 /// is silent as a whole is usually down before its connections count as dead.
@@ -33,6 +34,12 @@ pub(super) struct KeepAlive {
     lane_ticked_at: Mutex<Instant>,
     /// Whether the peer has reported since the last check that its writer of the lane is late.
     is_peer_late: AtomicBool,
+    has_stalled: AtomicBool,
+}
+
+/// Returns how long a connection must be silent to count as dead.
+pub(super) fn stall_time(rules: &Rules) -> Duration {
+    rules.heartbeat_interval * (rules.miss_threshold + EXTRA_MISSES)
 }
 
 impl KeepAlive {
@@ -44,6 +51,7 @@ impl KeepAlive {
             write_interval: wanted.min(interval).max(WRITE_INTERVAL_MIN),
             lane_ticked_at: Mutex::new(Instant::now()),
             is_peer_late: AtomicBool::new(false),
+            has_stalled: AtomicBool::new(false),
         }
     }
 
@@ -78,6 +86,12 @@ impl KeepAlive {
         self.is_peer_late.store(true, Ordering::Relaxed);
     }
 
+    /// Returns `true` if a connection has stopped delivering in either direction, without being
+    /// closed.
+    pub(super) fn has_stalled(&self) -> bool {
+        self.has_stalled.load(Ordering::Relaxed)
+    }
+
     /// Like [`SecureReader::fill`], but fails if the connection is dead.
     ///
     /// A runtime polls its sockets whenever it checks its timers. So a tick only counts if there
@@ -92,7 +106,15 @@ impl KeepAlive {
         while misses < self.miss_threshold + EXTRA_MISSES {
             tokio::select! {
                 biased;
-                filled = reader.fill() => return filled,
+                filled = reader.fill() => {
+                    // The operating system has given up on data that the peer never acknowledged.
+                    if let Err(StreamError::Io(error)) = &filled
+                        && error.kind() == ErrorKind::TimedOut
+                    {
+                        self.has_stalled.store(true, Ordering::Relaxed);
+                    }
+                    return filled;
+                }
                 _ = ticks.tick() => misses += 1,
             }
             if stream == Stream::Lane && self.is_peer_late.swap(false, Ordering::Relaxed) {
@@ -100,13 +122,14 @@ impl KeepAlive {
             }
         }
 
+        self.has_stalled.store(true, Ordering::Relaxed);
         let node = &reader.origin.node;
         let address = reader.origin.address;
         report!(
             warn, EventKind::NetworkFailed, %node, %address, connection = ?stream,
             "connection is silent: closing its session; if the node is still up, check the \
-             firewalls and proxies on the way to it"
+             firewalls, proxies and MTU on the way to it"
         );
-        Err(StreamError::Io(std::io::ErrorKind::TimedOut.into()))
+        Err(StreamError::Io(ErrorKind::TimedOut.into()))
     }
 }

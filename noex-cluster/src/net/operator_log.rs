@@ -7,12 +7,15 @@ use noex_core::{EventKind, LocalNode, NodeDownReason, NodeId, Peer, report};
 use super::rate_limiter::RateLimiter;
 use crate::config::ValidConfig;
 use crate::proto::membership::{Notice, Status};
+use crate::proto::paths::PathFault;
 
 /// Logs the notices of the membership machine. Those that can repeat are rate-limited.
 #[derive(Debug, Default)]
 pub(super) struct OperatorLog {
     duplicates: RateLimiter<NodeId>,
     wrong_keys: RateLimiter<NodeId>,
+    /// Rate-limits the warnings about broken paths, for each node and cause.
+    broken_paths: RateLimiter<(NodeId, &'static str)>,
     /// Rate-limits the warning about the member limit. It has one key for all nodes, because many
     /// of them can be over the limit at once.
     over_limit: RateLimiter<()>,
@@ -23,6 +26,17 @@ impl OperatorLog {
     pub(super) fn log(&self, own: &LocalNode, notice: &Notice) {
         if self.is_due(notice) {
             log_notice(own, notice);
+        }
+    }
+
+    /// Warns of a broken path, unless that was done less than a minute ago.
+    pub(super) fn log_broken_path(&self, own: &LocalNode, node: &NodeId, fault: &PathFault) {
+        let cause = fault.name();
+        if self.broken_paths.is_due((node.clone(), cause)) {
+            report!(
+                warn, own, EventKind::NodeUnreachable, %node, %cause,
+                "node is up but can't be reached, so calls to it fail: {fault}"
+            );
         }
     }
 
@@ -165,6 +179,10 @@ pub(super) fn log_reconnected(peer: &Peer) {
         node = %peer.id, creation = %peer.creation,
         "node reconnected: links and monitors to it broke when the old session was lost"
     );
+}
+
+pub(super) fn log_healed_path(node: &NodeId) {
+    noex_core::info!(%node, "node can be reached again");
 }
 
 /// Logs that the session with a node was lost or could not be opened while the node is still up.

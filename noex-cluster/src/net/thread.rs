@@ -20,6 +20,7 @@ use super::driver::Driver;
 use super::handshake_limiter::HandshakeLimiter;
 use super::identity::Identity;
 use super::initial_sync::InitialSync;
+use super::keep_alive::stall_time;
 use super::key_memory::KeyMemory;
 use super::operator_log::OperatorLog;
 use super::peer_reporter::PeerReporter;
@@ -31,6 +32,7 @@ use crate::proto::backoff::BackoffPolicy;
 use crate::proto::idleness::Idleness;
 use crate::proto::membership::{HANDSHAKE_TIMEOUT, InjectedFault, Machine, OwnIdentity, Rules};
 use crate::proto::outages::Outages;
+use crate::proto::paths::PathMonitor;
 use crate::proto::wire::frame_size_max;
 use crate::view::View;
 
@@ -250,6 +252,7 @@ async fn drive(parts: ThreadParts, commands: Commands, listener: TcpListener) {
 
     let driver = Driver {
         machine,
+        paths: PathMonitor::new(rules, stall_time(&rules)),
         peers: PeerReporter::new(node.clone(), Arc::clone(&view)),
         node,
         identity,

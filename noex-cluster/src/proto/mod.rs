@@ -28,3 +28,4 @@ pub(crate) mod flow;
     reason = "only the simulator uses it from outside this crate, and it must match every variant"
 )]
 pub(crate) mod membership;
+pub(crate) mod paths;

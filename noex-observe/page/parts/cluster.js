@@ -1,7 +1,7 @@
 // The cluster diagram: a box for each node, with a square for each child or slot that it holds. And
 // the versions of the nodes.
 
-import { nodeLevel, selectedPeers, usePage } from '../data.js';
+import { brokenPaths, nodeLevel, selectedPeers, usePage } from '../data.js';
 import { bytes, capital, count, millis, percent, rate, short, time, words } from '../format.js';
 import { html } from '../html.js';
 import { toNode } from '../route.js';
@@ -77,13 +77,16 @@ function Box({ node, tones, grid }) {
   const hasShare = state === 'up' && share && share !== 'off';
   const [name, address] = id.split('@');
   const level = nodeLevel(node);
-  const isPeer = selectedPeers(usePage()).has(id);
+  const page = usePage();
+  const isPeer = selectedPeers(page).has(id);
+  const broken = brokenPaths(page.moment, node);
   const figure = (value, unit) => html`<span><b>${value}</b> ${unit}</span>`;
   return html`
     <${Link} class="card node ${state} ${level}" to=${toNode(id)} data-row>
       <strong><span>${name}</span>${level && html`<${Mark} level=${level} />`}</strong>
       ${hasShare && html`<small><span class="pill">share ${share}</span></small>`}
       <small>${isPeer && html`<span class="pill">connected</span> `}${address}</small>
+      ${broken && html`<small class="toned" title=${broken}>${capital(broken)}</small>`}
       ${state === 'up' && html`<small title=${program(node)}>${program(node)}</small>`}
       ${
         state === 'up' &&
@@ -138,6 +141,8 @@ function connection(a, b) {
   const states = [a.state, b.state];
   if (!states.includes('up')) return null;
   if (states.includes('down')) return { level: 'failure', text: 'lost' };
+  const cause = a.unreachable?.[b.id] ?? b.unreachable?.[a.id];
+  if (cause) return { level: 'warning', text: `broken: ${words(cause)}` };
   if (states.includes('silent')) return { level: 'warning', text: 'silent' };
   const find = (from, to) => from.lists?.connections.find(({ peer }) => peer === to.id);
   const open = find(a, b) ?? find(b, a);

@@ -1,6 +1,6 @@
 // The diagram for a large cluster: one square for each node, sorted by name.
 
-import { nodeLevel, selectedPeers, usePage } from '../data.js';
+import { brokenPaths, nodeLevel, selectedPeers, usePage } from '../data.js';
 import { count, plural, words } from '../format.js';
 import { html } from '../html.js';
 import { useState } from '../render.js';
@@ -15,7 +15,8 @@ export function NodeMap({ nodes, width }) {
   const { columns, pitch } = grid;
   const shade = shades(nodes.map(({ processes }) => processes));
   const tones = nodes.map((node) => nodeLevel(node) ?? shade(node.processes));
-  const peers = selectedPeers(usePage());
+  const page = usePage();
+  const peers = selectedPeers(page);
   const framed = [...nodes.keys()].filter(
     (index) => index === marked || peers.has(nodes[index].id),
   );
@@ -37,11 +38,12 @@ export function NodeMap({ nodes, width }) {
       onClick=${(event) => open(indexAt(event))}>
       <${Squares} tones=${tones} framed=${framed} ...${grid} />
     </div>
-    <p class="legend" aria-live="polite">${describe(nodes[marked])}</p>`;
+    <p class="legend" aria-live="polite">${describe(page.moment, nodes[marked])}</p>`;
 }
 
-function describe(node) {
+function describe(moment, node) {
   if (!node) return 'A square is a node. Stronger means more processes. Open one to see its peers.';
   const { id, state, reason, processes } = node;
-  return `${id}: ${state}, ${reason ? words(reason) : plural(processes, 'process', 'processes')}`;
+  const detail = reason ? words(reason) : plural(processes, 'process', 'processes');
+  return `${id}: ${state}, ${brokenPaths(moment, node) ?? detail}`;
 }

@@ -131,6 +131,7 @@ async fn fetch_briefs(recording: &Recording) {
     let mut copied = BTreeMap::new();
     loop {
         sleep(BRIEF_INTERVAL).await;
+        let broken_paths = recording.state.cluster.broken_paths();
         let calls = node.neighbours().into_iter().map(async |peer| {
             let peer = node.node_of(peer)?;
             let asked = Instant::now();
@@ -139,6 +140,10 @@ async fn fetch_briefs(recording: &Recording) {
             // just has no observer.
             if offer.is_some() || asked.elapsed() < BRIEF_TIMEOUT {
                 return offer;
+            }
+            // The peer is not at fault, and other neighbours may forward its brief.
+            if broken_paths.iter().any(|(other, _)| *other == peer) {
+                return None;
             }
 
             let mut last = recording
@@ -245,6 +250,7 @@ impl Recorder {
         if !report.down_children.is_empty() {
             report.dynamic_supervisors = dynamic_supervisors(node);
         }
+        report.set_broken_paths(state.cluster.broken_paths());
         report.brief.figures = self.figures(recording, &report.calls);
         report.waiting_for_store = state.census.borrow().waiting_for_store;
         report.brief.versions = Some(Versions::of(node));
@@ -270,6 +276,7 @@ impl Recorder {
         );
         report.down_children = Vec::new();
         report.slow_starts = Vec::new();
+        report.broken_paths = Vec::new();
         let more_troubled = state.census.borrow().more_troubled;
         report.brief.more_problems = more_troubled + problems::limit(&mut report.brief.problems);
         report

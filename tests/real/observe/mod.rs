@@ -10,6 +10,7 @@ pub(crate) mod dashboard_tables;
 mod dashboard_past;
 mod dashboard_text;
 mod dashboard_versions;
+mod broken_paths;
 mod overload;
 mod store_trouble;
 mod publishing;

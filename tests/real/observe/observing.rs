@@ -340,8 +340,8 @@ async fn contract_c74_a_node_that_advertises_a_wrong_address_is_reported() {
     c.request("/b/hurry").await;
     c.reports(
         "node_unreachable",
-        "does not answer at its address",
-        &["node=b@"],
+        "node is up but can't be reached",
+        &["node=b@", "cause=dropped"],
     )
     .await;
 }

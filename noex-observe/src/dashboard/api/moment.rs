@@ -60,6 +60,8 @@ struct Node<'a> {
     share: Option<Share>,
     /// The level of its worst problem.
     level: Option<Level>,
+    /// The nodes that it can't reach, with the name of the cause.
+    unreachable: Option<&'a BTreeMap<NodeId, String>>,
     /// The lists from the node's report. `None` if the node was not asked, or did not answer.
     lists: Option<Lists<'a>>,
 }
@@ -126,6 +128,7 @@ impl<'a> Moment<'a> {
                 versions: brief.and_then(|brief| brief.versions.as_ref()),
                 share: brief.and_then(|brief| Some(brief.standing?.share)),
                 level,
+                unreachable: brief.map(|brief| &brief.unreachable),
                 lists: parts.get(&member.id).map(|part| Lists {
                     copied_at: part.copied_at,
                     connections: &part.connections,

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use noex_core::NodeId;
 use noex_durable::{Ends, job_function_of};
 
+use super::paths::add_other_paths;
 use super::ranking::{add_node_counts, limit, merge_symptoms, rank};
 use crate::dashboard::report::Report;
 use crate::dashboard::report::briefs::{Brief, Figures};
@@ -72,7 +73,9 @@ pub(crate) fn summarize<'a>(
         problems.push(of_release(release, *time));
     }
     problems.extend(of_uneven_shares(&releases, *time));
-    (figures, rank(problems.into_iter()), releases)
+    let mut problems = rank(problems.into_iter());
+    add_other_paths(&mut problems, &briefs);
+    (figures, problems, releases)
 }
 
 /// Returns the problem to show for a node that is up, but does not answer requests for its status.

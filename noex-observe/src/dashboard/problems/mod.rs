@@ -2,6 +2,7 @@
 
 mod ranking;
 mod children;
+mod paths;
 mod node;
 pub(super) mod cluster;
 #[cfg(test)]

@@ -11,6 +11,7 @@ use noex_registry::HostName;
 use noex_supervisor::parts::DownChild;
 
 use super::children::{of_down_children, of_slow_starts};
+use super::paths::of_broken_paths;
 use super::ranking::rank;
 use crate::dashboard::report::Report;
 use crate::dashboard::report::calls::CallRow;
@@ -65,6 +66,7 @@ pub(crate) fn of_node(
         found.push(of_overload(id, overload, &symptoms));
     }
     found.extend(of_runtime(id, runtime_delay));
+    found.extend(of_broken_paths(id, &report.broken_paths));
     if lacks_store {
         found.push(of_store(recent));
     } else {
@@ -419,7 +421,6 @@ fn of_event(event: &EventRow, recent: &[EventRow]) -> Option<Problem> {
         EventKind::NameConflict => "Two processes had the same name",
         EventKind::EntityUnavailable => "Entities were unavailable",
         EventKind::StateNeedsCanary => "Only a canary can load a state",
-        EventKind::NodeUnreachable => "A node is unreachable",
         EventKind::DuplicateNode => "Two nodes have the same id",
         EventKind::WrongSecret => "A peer has a different secret",
         _ => return None,

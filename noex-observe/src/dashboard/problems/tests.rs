@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use noex_cluster::PathFault;
 use noex_core::process::SpawnOptions;
 use noex_core::{EventKind, LocalNode, NodeId, Pid};
 use noex_durable::{Backlog, JobActivity};
@@ -231,4 +232,29 @@ fn contract_c103_jobs_that_failed_are_paused_since_their_pause() {
     assert_eq!(paused[0].title, "Jobs of order.pay are paused");
     assert_eq!(paused[0].since, 60_000);
     assert_eq!(at(61_000, &paused)[0].since, 60_000);
+}
+
+#[test]
+fn contract_c104_broken_paths_are_one_problem_that_names_the_pairs() {
+    let cut_off_from = |peers: std::ops::Range<usize>| {
+        let mut report = Report::default();
+        report.set_broken_paths(peers.map(|peer| (id(peer), PathFault::Refused)).collect());
+        report
+    };
+    let few = moment(&[cut_off_from(1..3), cut_off_from(0..1), Report::default()]);
+    assert_eq!(
+        each(&few, "problems", "title"),
+        json!(["n0 can't reach n1"])
+    );
+    let text = few["problems"][0]["text"].as_str().unwrap();
+    assert!(text.starts_with("n1@h:1 is up, but connections to its address are refused"));
+    assert!(text.ends_with("Also broken: n0 to n2 (refused), n1 to n0 (refused)."));
+    assert_eq!(
+        few["nodes"][1]["unreachable"],
+        json!({ "n0@h:1": "refused" })
+    );
+
+    let many = moment(&vec![cut_off_from(100..200); 100]);
+    let text = many["problems"][0]["text"].as_str().unwrap();
+    assert!(text.len() < 500 && text.ends_with("and more."), "{text}");
 }

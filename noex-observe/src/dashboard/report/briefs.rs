@@ -45,6 +45,9 @@ pub(crate) struct Brief {
     pub(crate) jobs: BTreeMap<String, JobRates>,
     /// How the jobs of each kind have ended in the last hour.
     pub(crate) ends: BTreeMap<String, Ends>,
+    /// The first few nodes that are up but that the node can't reach, with the name of the cause.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) unreachable: BTreeMap<NodeId, String>,
     /// Whether a server of the node has a connection.
     pub(crate) has_clients: bool,
     /// Whether the node has a store, and answers requests to read it.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use noex_cluster::PathFault;
 use noex_core::NodeId;
 use noex_placement::Holding;
 use noex_registry::PublishingStats;
@@ -19,6 +20,8 @@ use super::members::Member;
 use super::overload::Overload;
 use super::placement::{Placement, first_named};
 use super::time::Millis;
+
+const BROKEN_PATHS_MAX: usize = 16;
 
 /// A snapshot of one node's data. The lists are in `Arc`s, so that successive reports can share
 /// those that have not changed.
@@ -52,6 +55,9 @@ pub(crate) struct Report {
     /// Only their problems are kept and sent.
     #[serde(skip)]
     pub(crate) slow_starts: Vec<SlowStart>,
+    /// Only their problem and `Brief::unreachable` are sent.
+    #[serde(skip)]
+    pub(crate) broken_paths: Vec<(NodeId, PathFault)>,
     /// The names of the supervisors with dynamic children. It is empty unless a child is down.
     #[serde(skip)]
     pub(crate) dynamic_supervisors: Vec<String>,
@@ -92,6 +98,16 @@ pub(crate) struct Connection {
 }
 
 impl Report {
+    /// Records the first few of the paths, which are sorted by their peers.
+    pub(crate) fn set_broken_paths(&mut self, mut paths: Vec<(NodeId, PathFault)>) {
+        paths.truncate(BROKEN_PATHS_MAX);
+        for (peer, fault) in &paths {
+            let cause = fault.name().to_owned();
+            self.brief.unreachable.insert(peer.clone(), cause);
+        }
+        self.broken_paths = paths;
+    }
+
     /// Returns a copy of the report with only the lists that `view` needs. The overview shows one
     /// placement: the first that one of the `troubled` names refers to, or else the largest.
     pub(crate) fn select(&self, view: View, troubled: &[String]) -> Self {
