@@ -7,12 +7,18 @@ use noex_core::{NodeIdError, report};
 use socket2::SockRef;
 use thiserror::Error;
 
-use crate::config::{ConfigError, ValidConfig};
+use crate::config::{ClusterConfig, ConfigError, ValidConfig};
 use crate::listener;
 use crate::seed_routes::{SeedRoutes, hears_ipv6, only_source, source_of};
 
 /// The file in which the operating system looks up host names before it asks a name server.
 const HOSTS: &str = "/etc/hosts";
+
+/// Validates `config` for this machine.
+pub(crate) fn validate(config: ClusterConfig) -> Result<ValidConfig, ConfigError> {
+    let is_own = |address: Ipv6Addr| source_of(address.into()) == Some(address.into());
+    config.with_own_ipv6(is_own).validate()
+}
 
 /// Binds the port of `config`, or a free one if that is in use and may change.
 pub(crate) fn listen(config: &ValidConfig) -> Result<TcpListener, BindError> {

@@ -326,7 +326,7 @@ impl Cluster {
     /// [`BindError`] if the configuration is not valid or the port can't be bound.
     #[doc(hidden)]
     pub fn bind(config: ClusterConfig) -> Result<BoundCluster, BindError> {
-        let config = config.validate()?;
+        let config = address::validate(config)?;
         let seeds = SeedRoutes::without_lookup(&config);
         Self::bind_for(config, &seeds)
     }
@@ -342,7 +342,7 @@ impl Cluster {
         config: ClusterConfig,
         other_hosts: impl Future<Output = Vec<IpAddr>>,
     ) -> Result<BoundCluster, BindError> {
-        let mut config = config.validate()?;
+        let mut config = address::validate(config)?;
         if config.advertise.is_some() || address::pod_host().is_some() {
             return Self::bind_for(config, &SeedRoutes::default());
         }

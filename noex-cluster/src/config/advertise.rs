@@ -1,7 +1,8 @@
 //! Pure: `Advertise`, the address at which other nodes reach this one.
 
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv6Addr};
 
+use super::ClusterConfig;
 use super::seed::{is_host, parse_port};
 
 /// The address that other nodes use to connect to this node.
@@ -15,27 +16,58 @@ pub struct Advertise {
 }
 
 impl Advertise {
-    /// Parses `host` or `host:port`. An IPv6 address needs brackets if a port follows.
+    /// Parses `host` or `host:port`. Text that is an IPv6 address as a whole has no port.
     pub(super) fn parse(text: &str) -> Option<Self> {
         if let Some(host) = plain_host(text) {
             return Some(Self { host, port: None });
         }
         let (host, port) = text.rsplit_once(':')?;
-        // Without brackets, the last part of an IPv6 address is not a port.
-        let host =
-            plain_host(host).filter(|plain| !plain.contains(':') || host.starts_with('['))?;
-        let port = Some(parse_port(port)?);
-        Some(Self { host, port })
+        Some(Self {
+            host: plain_host(host)?,
+            port: Some(parse_port(port)?),
+        })
     }
 }
 
-/// The host in lower case and without the brackets of an IPv6 address. `None` if it is not valid.
+impl ClusterConfig {
+    /// Completes a configuration that advertises an IPv6 address of this machine.
+    ///
+    /// Without brackets, `fd78::5:4369` is either one address, or `fd78::5` and a port, so the
+    /// machine's addresses decide. And by default, the node would not listen on IPv6.
+    pub(crate) fn with_own_ipv6(mut self, is_own: impl Fn(Ipv6Addr) -> bool) -> Self {
+        let Some(text) = &self.advertise else {
+            return self;
+        };
+        let is_own = |host: &str| {
+            let address = plain_host(host).and_then(|host| host.parse().ok());
+            address.is_some_and(&is_own)
+        };
+
+        if !is_own(text) {
+            let with_port = text.rsplit_once(':');
+            let Some((host, port)) =
+                with_port.filter(|(host, port)| is_own(host) && parse_port(port).is_some())
+            else {
+                return self;
+            };
+            if !host.starts_with('[') {
+                self.advertise = Some(format!("[{host}]:{port}"));
+            }
+        }
+        if self.listen.is_none() && self.has_secret() {
+            self.listen = Some("::".to_owned());
+        }
+        self
+    }
+}
+
+/// The host in lower case and without the brackets of an IP address. `None` if it is not valid.
 pub(super) fn plain_host(host: &str) -> Option<String> {
     let plain = match host
         .strip_prefix('[')
         .and_then(|rest| rest.strip_suffix(']'))
     {
-        Some(inner) => inner.parse::<Ipv6Addr>().ok().map(|_| inner)?,
+        Some(inner) => inner.parse::<IpAddr>().ok().map(|_| inner)?,
         None => host,
     };
     if is_host(plain) {

@@ -189,6 +189,11 @@ impl ClusterConfig {
     /// Set the advertised address if other nodes can't use the listen address, for example because
     /// of port forwarding. The advertised address is part of the node's ID.
     ///
+    /// An IP address of either family can stand in brackets, as in `[10.0.0.7]:4369`. Without them,
+    /// `fd78::5:4369` ends in a port if the machine has the address `fd78::5`, and not the longer
+    /// one. A node that has a secret and advertises an IPv6 address of its machine listens on `::`
+    /// by default.
+    ///
     /// By default, the node advertises the port that it listens on. For the host, it uses the first
     /// of the following that is available:
     ///
@@ -203,6 +208,10 @@ impl ClusterConfig {
     pub fn advertise(mut self, address: impl Into<String>) -> Self {
         self.advertise = Some(address.into());
         self
+    }
+
+    pub(super) const fn has_secret(&self) -> bool {
+        self.secret.is_some() || self.secret_file.is_some()
     }
 
     /// Adds a seed, which is an address that the node contacts to find its cluster. The format is

@@ -1,7 +1,7 @@
 //! Pure: `Seed`, an address at which to look for the cluster.
 
 use std::fmt;
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
 use std::str::FromStr;
 
 use noex_core::NodeId;
@@ -9,7 +9,7 @@ use noex_core::setting::is_malformed_ipv4;
 use thiserror::Error;
 
 /// An address that a node contacts to find its cluster. The format is `name@host:port`, `host:port`
-/// or `[v6]:port`.
+/// or `[address]:port`. An IPv6 address needs the brackets, and an IPv4 address may have them.
 ///
 /// The node name is optional, and only serves as a sanity check: if the node at the address has a
 /// different name, a warning is logged.
@@ -80,7 +80,7 @@ impl FromStr for Seed {
             .strip_prefix('[')
             .and_then(|rest| rest.strip_suffix(']'))
         {
-            Some(inner) if inner.parse::<Ipv6Addr>().is_ok() => inner,
+            Some(inner) if inner.parse::<IpAddr>().is_ok() => inner,
             None if !host.contains(':') => host,
             Some(_) | None => return Err(SeedError::Host(host.to_owned())),
         };
@@ -147,6 +147,11 @@ mod tests {
         ] {
             assert_eq!(text.parse::<Seed>().unwrap().to_string(), text);
         }
+    }
+
+    #[test]
+    fn an_ipv4_address_may_have_brackets() {
+        assert_eq!("a@[10.0.0.1]:1".parse::<Seed>(), "a@10.0.0.1:1".parse());
     }
 
     #[test]

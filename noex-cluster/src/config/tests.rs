@@ -203,6 +203,34 @@ fn host(host: &str) -> Advertise {
 }
 
 #[test]
+fn the_addresses_of_the_machine_decide_whether_an_ipv6_address_ends_in_a_port() {
+    let short = "fd78::5";
+    let long = "fd78::5:4369";
+    for (text, own, host, port, listen) in [
+        (long, &[short][..], short, Some(4369), "::"),
+        (long, &[short, long], long, None, "::"),
+        (long, &[], long, None, "0.0.0.0"),
+        ("[fd78::5:4369]", &[short], long, None, "0.0.0.0"),
+        ("[fd78::5]:4369", &[short], short, Some(4369), "::"),
+        ("fd78::5:beef", &[short], "fd78::5:beef", None, "0.0.0.0"),
+        ("10.0.0.1:4369", &[short], "10.0.0.1", Some(4369), "0.0.0.0"),
+    ] {
+        let config = ClusterConfig::new("a")
+            .advertise(text)
+            .secret(long_secret());
+        let config = config.with_own_ipv6(|address| own.contains(&&*address.to_string()));
+        let config = config.validate().unwrap();
+        let host = host.to_owned();
+        assert_eq!(config.advertise, Some(Advertise { host, port }), "{text}");
+        assert_eq!(config.listen, listen, "{text} with {own:?}");
+    }
+
+    let without_secret = ClusterConfig::new("a").advertise(short);
+    let config = without_secret.with_own_ipv6(|_| true).validate().unwrap();
+    assert_eq!(config.listen, "127.0.0.1");
+}
+
+#[test]
 fn an_advertised_address_has_a_host_that_can_be_dialled_and_an_optional_port() {
     let advertise = |text: &str| ClusterConfig::new("a").advertise(text).validate();
     for (text, host, port) in [
@@ -210,8 +238,12 @@ fn an_advertised_address_has_a_host_that_can_be_dialled_and_an_optional_port() {
         ("pod-1.svc:4370", "pod-1.svc", Some(4370)),
         ("10.0.0.1", "10.0.0.1", None),
         ("10.0.0.1:1", "10.0.0.1", Some(1)),
+        ("[10.0.0.1]", "10.0.0.1", None),
+        ("[10.0.0.1]:1", "10.0.0.1", Some(1)),
         ("::1", "::1", None),
         ("[::1]", "::1", None),
+        ("fd78::5:14369", "fd78::5", Some(14369)),
+        ("1:2:3:4:5:6:7:8:4369", "1:2:3:4:5:6:7:8", Some(4369)),
         ("[2001:DB8::1]:65535", "2001:db8::1", Some(65535)),
     ] {
         let host = host.to_owned();

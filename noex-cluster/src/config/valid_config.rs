@@ -211,7 +211,7 @@ fn check_numbers(config: &ClusterConfig) -> Result<(), ConfigError> {
 }
 
 fn check_listen(config: &ClusterConfig) -> Result<String, ConfigError> {
-    let default = if config.secret.is_some() || config.secret_file.is_some() {
+    let default = if config.has_secret() {
         "0.0.0.0"
     } else {
         "127.0.0.1"

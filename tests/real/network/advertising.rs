@@ -103,6 +103,30 @@ fn contract_c73_nodes_advertise_the_address_from_which_they_reach_their_seeds() 
 
 #[test]
 #[ignore = "needs root, network namespaces and nft"]
+fn contract_c104_one_manifest_advertises_the_address_of_a_pod_of_either_family() {
+    let site = Site::new();
+    let start = |advertise: &str, address: fn(usize) -> String| {
+        [0, 1, 2].map(|host| {
+            Plan::new(&format!("node{host}"))
+                .prefix(site.network.host(host).prefix())
+                .port(4369)
+                .seed(&format!("[{}]:4369", address(0)))
+                .variable(
+                    "NOEX_ADVERTISE",
+                    &advertise.replace("$(POD_IP)", &address(host)),
+                )
+                .start()
+        })
+    };
+    for advertise in ["$(POD_IP):4369", "[$(POD_IP)]:4369"] {
+        for address in [six, host_address] {
+            assert_reachable(start(advertise, address), address);
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs root, network namespaces and nft"]
 fn a_node_waits_for_the_addresses_of_a_seed_that_does_not_resolve_yet() {
     let site = Site::new();
     let plan = |host| site.plan(host, "::", "shop.internal:4369");
