@@ -460,7 +460,10 @@ impl Drop for Slots {
             }
         } else {
             *entities.common.host.write() = None;
-            moving::kill(entities.table, entities.node);
+            // The entities of a dropped node were killed with it.
+            if !entities.courier.is_abandoned() {
+                moving::kill(entities.table, entities.node);
+            }
             entities.table.drop_shared();
         }
     }
