@@ -945,11 +945,11 @@ pub mod __private {
     #[cfg(feature = "cluster")]
     pub use crate::main_config::IntoConfig;
     pub use crate::private::{
-        CastHints, DurableState, ForThen, IsCall, IsCast, JobFunctions, Module, NoMessage, NoReply,
-        NoStepType, OtherType, Pair, Probe, ReplyOf, SameAs, SameReply, any_info_as, convert_back,
-        debug_text, durable_codec, for_then, info_as, is_message, name_program, own_info_as,
-        refuse_decode, refuse_encode, refuse_encode_named, require_send, same, same_reply,
-        state_codec, unhandled, unhandled_continue,
+        CastHints, DurableState, EntityMessage, ForThen, IsCall, IsCast, JobFunctions, Module,
+        NoMessage, NoReply, NoStepType, OtherType, Pair, Probe, ReplyOf, SameAs, SameReply,
+        any_info_as, convert_back, debug_text, durable_codec, for_then, info_as, is_entity_message,
+        is_message, name_program, own_info_as, refuse_decode, refuse_encode, refuse_encode_named,
+        require_send, same, same_reply, state_codec, unhandled, unhandled_continue,
     };
     pub use crate::run::{run, run_with_logging};
     pub use crate::store_check::{DurableType, JobsOfType};

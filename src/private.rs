@@ -18,6 +18,24 @@ use serde::{Deserializer, Serialize, Serializer};
 /// Does nothing. Makes the compiler report an error if a `T` can't be sent in a message.
 pub const fn is_message<T: Wire>() {}
 
+/// Like [`is_message`], for a message of an entity.
+pub const fn is_entity_message<T: EntityMessage>() {}
+
+/// The same as [`Wire`], without the hints that only help a server that stays on one node.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` can't be sent to other nodes",
+    label = "an entity can run on any node, so its messages can only hold data",
+    note = "it and the types that it contains need \
+            `#[derive(serde::Serialize, serde::Deserialize)]`, and must be `Send`; an error can \
+            be sent as a `String`",
+    note = "instead of handing out a channel, such as a `watch::Receiver`, return the current \
+            value from a `#[connect]` handler, and send each change with `cx.push_all`"
+)]
+pub trait EntityMessage: Wire {}
+
+#[diagnostic::do_not_recommend]
+impl<T: Wire> EntityMessage for T {}
+
 #[cfg(feature = "observe")]
 pub use noex_observe::name_program;
 

@@ -1,5 +1,6 @@
 //! `Dest`: the addresses of calls and casts.
 
+use std::any::type_name;
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
@@ -12,6 +13,7 @@ use noex_core::{CallError, LocalNode, NodeId, Pid, Target};
 
 use crate::detailed::Addressee;
 use crate::hosting::holding_address::Unplaced;
+use crate::hosting::placed_types::missing_name;
 use crate::{GenServer, Request, ServerRef};
 
 /// An address for calls and casts to a server of type `S`: a [`ServerRef`], a [`Pid`], a local
@@ -257,7 +259,9 @@ impl<S: GenServer> Dest<S> for Pid {
 impl<S: GenServer> Dest<S> for str {
     fn resolve(&self) -> Result<Address<S>, CallError> {
         let node = LocalNode::current_sender().ok_or(CallError::NoNode)?;
-        let mut pid = node.whereis(self).ok_or(CallError::NoProcess)?;
+        let Some(mut pid) = node.whereis(self) else {
+            return Err(missing_name(&node, self, type_name::<S>()));
+        };
         loop {
             match node.find(pid) {
                 Ok(process) => return Ok(Address::Local(process)),

@@ -49,6 +49,7 @@ mod calls;
 pub mod detailed;
 mod casts;
 mod protocols;
+mod remote_watch;
 mod adapted;
 pub mod state_machine;
 pub mod task;
@@ -64,7 +65,7 @@ pub mod connections;
 
 pub use calls::stats as call_stats;
 #[doc(hidden)]
-pub use hosting::{entity, holding_address, mail, moving};
+pub use hosting::{entity, holding_address, mail, moving, placed_types};
 #[doc(hidden)]
 pub use lifecycle::ending;
 #[doc(hidden)]

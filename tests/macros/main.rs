@@ -22,6 +22,7 @@ mod own_names;
 mod pair;
 mod prelude;
 mod protocol;
+mod passed_replies;
 pub mod public;
 mod refusals;
 mod versions;

@@ -48,7 +48,10 @@ pub enum CallError {
     #[error("deadlock: the server waits for its caller")]
     Deadlock,
     /// There is no such process, or no process holds the name.
-    #[error("no such process")]
+    #[error(
+        "no such process; if the server is a distributed child or an entity, call it by its \
+         `Global` name or its key, not by a local name"
+    )]
     NoProcess,
     /// The server exited before it replied.
     #[error("the server ended before it replied: {0}")]
@@ -87,7 +90,8 @@ pub enum CallError {
     /// node-local value.
     #[error(
         "the message is local, or contains a value that can't leave its node, so it can't be sent \
-         to another node or stored"
+         to another node or stored; if the server can run on any node, remove `local` and \
+         `NodeLocal`, and send data"
     )]
     LocalOnly,
     /// The message or the reply can't be encoded, or the reply can't be decoded as the expected

@@ -137,7 +137,11 @@ fn encode_erased_into(
         scope::repeat_handles();
         written = write_message(&mut message.payload, value, copy, SizeLimit::NONE);
     }
-    message.replies = end_encoding(node, written)?.into();
+    let replies = end_encoding(node, written);
+    if let (Err(CallError::LocalOnly), Target::Keyed { id, .. }) = (&replies, target) {
+        node.report_local_message(id);
+    }
+    message.replies = replies?.into();
     Ok(())
 }
 

@@ -8,8 +8,10 @@ use std::time::Instant;
 
 use super::LocalNode;
 use crate::call::CallError;
+use crate::event::EventKind;
 use crate::flow::Waiting;
 use crate::id::{Creation, EncodedKey, KeyedId, Pid};
+use crate::report;
 use crate::signal::{Encoded, Target};
 
 /// Tracks where the keyed processes of one protocol run. If a message is addressed to a
@@ -137,6 +139,25 @@ impl LocalNode {
     pub fn existing_entity_table(&self, protocol: u64) -> Option<&dyn EntityTable> {
         let mut entries = self.inner().keyed_tables.entries();
         Some(&*entries.find(|entry| entry.protocol == protocol)?.table)
+    }
+
+    /// Logs that a message to `to` has failed, because it can't leave this node.
+    #[doc(hidden)]
+    #[cold]
+    pub fn report_local_message(&self, to: &KeyedId) {
+        let is_child = to.protocol == KeyedId::UNLISTED_PROTOCOL;
+        let server = match self.existing_entity_table(to.protocol) {
+            Some(table) if !is_child => table.name().into(),
+            Some(_) | None => String::from_utf8_lossy(&to.key.0),
+        };
+        report!(
+            warn,
+            self,
+            EventKind::ProgrammingError,
+            server = &*server,
+            "a local message can't reach a server on another node: remove `local` and `NodeLocal` \
+             from the messages of a distributed child or an entity, or use a local supervisor"
+        );
     }
 
     #[inline]

@@ -11,9 +11,10 @@ use noex_core::{CallError, NodeLocal, ReplyTo, Wire};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tokio::time::Instant;
 
-use super::destination::{Destination, RemoteWatch};
+use super::destination::Destination;
 use crate::calls::{CallOptions, QueuedCall, SentCall};
 use crate::detailed::{CallFailure, Detailed, Explain};
+use crate::remote_watch::RemoteWatch;
 use crate::{Call, Dest, GenServer};
 
 /// A reference that converts requests of type `M` into calls to a server of any type, and returns

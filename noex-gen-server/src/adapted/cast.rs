@@ -10,9 +10,10 @@ use std::time::Duration;
 use noex_core::NodeLocal;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::destination::{Destination, RemoteWatch};
+use super::destination::Destination;
 use crate::casts::TIMEOUT_DEFAULT;
 use crate::durable::BoxFuture;
+use crate::remote_watch::RemoteWatch;
 use crate::{CastError, Dest, GenServer};
 
 /// A reference that converts messages of type `M` into casts to a server of any type.

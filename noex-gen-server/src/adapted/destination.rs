@@ -1,14 +1,10 @@
 //! `Destination`: where the address of an adapted reference leads.
 
-use std::pin::Pin;
-use std::task::{Context, Poll, Waker};
-
 use noex_core::id::KeyedId;
-use noex_core::node::Ended;
 use noex_core::{CallError, LocalNode, Pid, Target};
-use parking_lot::Mutex;
 
 use crate::detailed::Addressee;
+use crate::remote_watch::RemoteWatch;
 use crate::{Address, Dest, GenServer};
 
 /// Where an address leads at one moment, independent of the type of its server.
@@ -77,27 +73,6 @@ impl Destination {
         match self {
             Self::Name(_, pid) | Self::Process(pid, _) => *pid,
             Self::Entity(_) => None,
-        }
-    }
-}
-
-/// Monitors a process of another node, from the first time that a program asks whether it has
-/// ended.
-#[derive(Default)]
-pub(super) struct RemoteWatch(Mutex<Option<Box<Ended>>>);
-
-impl RemoteWatch {
-    fn has_ended(&self, node: &LocalNode, pid: Pid) -> bool {
-        let mut watch = self.0.lock();
-        let ended = watch.get_or_insert_with(|| Box::new(node.ended(pid)));
-        // Without this, a task that has used up its budget would not see the exit.
-        let mut polled = tokio::task::unconstrained(&mut **ended);
-        match Pin::new(&mut polled).poll(&mut Context::from_waker(Waker::noop())) {
-            Poll::Ready(reason) => {
-                **ended = Ended::known(reason);
-                true
-            }
-            Poll::Pending => false,
         }
     }
 }

@@ -12,3 +12,5 @@ pub mod moving;
 pub mod mail;
 #[doc(hidden)]
 pub mod holding_address;
+#[doc(hidden)]
+pub mod placed_types;

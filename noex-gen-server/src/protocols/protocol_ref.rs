@@ -18,6 +18,7 @@ use super::protocol_target::{FoundBy, ProtocolTarget};
 use super::{Accepts, Protocol, ProtocolCall, ProtocolCastWait, protocol_target};
 use crate::calls::stats::count_refused_cast;
 use crate::casts::{TIMEOUT_DEFAULT, send_routed};
+use crate::remote_watch::RemoteWatch;
 use crate::run::request::protocol_id;
 use crate::{CastError, Context, Flow, GenServer, ServerRef, Whereis};
 
@@ -84,10 +85,14 @@ pub struct ProtocolRef<P: Protocol + ?Sized> {
 /// What a reference refers to.
 #[derive(Clone)]
 enum Referent {
-    Process(Pid),
+    /// A process. If the reference has no target, the function tells whether the process has ended.
+    Process(Pid, Option<Arc<HasEnded>>),
     /// A name, and the private node within which the reference was created.
     Name(Arc<dyn Whereis + Send + Sync>, Option<Creation>),
 }
+
+/// A trait object, because with a visible lock, clippy would warn about references as keys of maps.
+type HasEnded = dyn Fn(&LocalNode) -> bool + Send + Sync;
 
 impl Referent {
     fn named(name: Arc<dyn Whereis + Send + Sync>) -> Self {
@@ -168,8 +173,22 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
     #[expect(clippy::panic, reason = "any pid would be wrong after a restart")]
     pub const fn pid(&self) -> Pid {
         match self.to {
-            Referent::Process(pid) => pid,
+            Referent::Process(pid, _) => pid,
             Referent::Name(..) => panic!("a reference from `at` has no pid: use `current_pid`"),
+        }
+    }
+
+    /// Returns `true` if the reference leads to one particular process, and that process has
+    /// exited. It follows the rules of [`Adapted::has_ended`](crate::Adapted::has_ended), so a
+    /// reference from [`at`](Self::at) never ends.
+    #[must_use]
+    pub fn has_ended(&self) -> bool {
+        match (&self.to, &self.target) {
+            (Referent::Process(pid, _), Some(target)) => !target.node().is_alive(*pid),
+            (Referent::Process(_, Some(has_ended)), None) => {
+                LocalNode::current().is_some_and(|node| has_ended(&node))
+            }
+            (Referent::Process(_, None), None) | (Referent::Name(..), _) => false,
         }
     }
 
@@ -231,13 +250,17 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
     }
 
     fn new(pid: Pid, target: Option<Arc<dyn ProtocolTarget<P>>>) -> Self {
-        let to = Referent::Process(pid);
+        let has_ended = target.is_none().then(|| -> Arc<HasEnded> {
+            let watch = RemoteWatch::default();
+            Arc::new(move |node| watch.has_ended(node, pid))
+        });
+        let to = Referent::Process(pid, has_ended);
         Self { to, target }
     }
 
     pub(super) const fn found_by(&self) -> FoundBy {
         match self.to {
-            Referent::Process(_) => FoundBy::Pid,
+            Referent::Process(..) => FoundBy::Pid,
             Referent::Name(..) => FoundBy::Name,
         }
     }
@@ -289,7 +312,7 @@ impl<P: Protocol + ?Sized> ProtocolRef<P> {
     #[must_use]
     pub fn current_pid(this: &Self) -> Option<Pid> {
         match &this.to {
-            Referent::Process(pid) => Some(*pid),
+            Referent::Process(pid, _) => Some(*pid),
             Referent::Name(name, _) => name.whereis(&LocalNode::current()?),
         }
     }
@@ -353,9 +376,9 @@ impl<P: Protocol + ?Sized> Clone for ProtocolRef<P> {
 impl<P: Protocol + ?Sized> PartialEq for ProtocolRef<P> {
     fn eq(&self, other: &Self) -> bool {
         match (&self.to, &other.to) {
-            (Referent::Process(one), Referent::Process(other)) => one == other,
+            (Referent::Process(one, _), Referent::Process(other, _)) => one == other,
             (Referent::Name(one, _), Referent::Name(other, _)) => Arc::ptr_eq(one, other),
-            (Referent::Process(_) | Referent::Name(..), _) => false,
+            (Referent::Process(..) | Referent::Name(..), _) => false,
         }
     }
 }
@@ -365,7 +388,7 @@ impl<P: Protocol + ?Sized> Eq for ProtocolRef<P> {}
 impl<P: Protocol + ?Sized> Hash for ProtocolRef<P> {
     fn hash<H: Hasher>(&self, state: &mut H) {
         match &self.to {
-            Referent::Process(pid) => pid.hash(state),
+            Referent::Process(pid, _) => pid.hash(state),
             Referent::Name(name, _) => Arc::as_ptr(name).cast::<()>().hash(state),
         }
     }
@@ -374,7 +397,7 @@ impl<P: Protocol + ?Sized> Hash for ProtocolRef<P> {
 impl<P: Protocol + ?Sized> fmt::Debug for ProtocolRef<P> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.to {
-            Referent::Process(pid) => write!(f, "ProtocolRef({pid})"),
+            Referent::Process(pid, _) => write!(f, "ProtocolRef({pid})"),
             Referent::Name(..) => f.write_str("ProtocolRef(a name)"),
         }
     }
@@ -383,7 +406,7 @@ impl<P: Protocol + ?Sized> fmt::Debug for ProtocolRef<P> {
 impl<P: Protocol + ?Sized> Serialize for ProtocolRef<P> {
     fn serialize<Z: Serializer>(&self, serializer: Z) -> Result<Z::Ok, Z::Error> {
         match self.to {
-            Referent::Process(pid) => pid.serialize(serializer),
+            Referent::Process(pid, _) => pid.serialize(serializer),
             Referent::Name(..) => NodeLocal(()).serialize(serializer),
         }
     }

@@ -40,7 +40,7 @@ pub(super) fn expand(declaration: &Declaration) -> TokenStream {
     let checks = if is_local {
         TokenStream::new()
     } else {
-        checks(handlers, generics)
+        checks(handlers, generics, false)
     };
     let flows = handlers
         .iter()

@@ -171,7 +171,8 @@ fn handle_messages(server: &Server, kind: Kind) -> TokenStream {
 
     let message = local("message");
     let checks = if is_call && !server.arguments.local {
-        checks(&server.handlers, &server.generics)
+        let is_entity = server.arguments.entity.is_some();
+        checks(&server.handlers, &server.generics, is_entity)
     } else {
         TokenStream::new()
     };

@@ -262,7 +262,7 @@ fn read_serde(
         return Ok(SerdeAttributes::default());
     }
     for input in &mut *inputs {
-        if reply_to_argument(&input.ty).is_some() {
+        if kind == Kind::Call && reply_to_argument(&input.ty).is_some() {
             let hint = "the reply handle is found under any name: remove this attribute";
             serde_attributes::reject(&input.attrs, hint)?;
         }
@@ -314,13 +314,8 @@ fn check_inputs(
             let mut replies = named
                 .iter()
                 .filter(|input| reply_to_argument(&input.ty).is_some());
-            match (kind, replies.next(), replies.next()) {
-                (Kind::Cast, Some(reply), _) => {
-                    let hint = "a cast has no reply: make this a #[call], or remove the `ReplyTo`; \
-                                if this is your own type, give it another name with `use … as`";
-                    Err(Error::new_spanned(&reply.ty, hint))
-                }
-                (_, _, Some(second)) => {
+            match replies.nth(1) {
+                Some(second) if kind == Kind::Call => {
                     let hint = "a call has only one reply: remove one `ReplyTo`, and reply with a \
                                 tuple or a struct";
                     Err(Error::new_spanned(&second.ty, hint))

@@ -204,7 +204,7 @@ impl JobFunction {
         let derives = serde.derives();
         let variant = messages::variant(call, false, serde.is_derived());
         let serde = serde.impls();
-        let checks = messages::checks(std::slice::from_ref(call), &generics);
+        let checks = messages::checks(std::slice::from_ref(call), &generics, false);
         let value = |index| format_ident!("value_{index}", span = Span::mixed_site());
         let values = Vec::from_iter((0..call.inputs.len()).map(value));
         let pattern = call.message(&arguments, &values, &TokenStream::new());

@@ -182,7 +182,7 @@ fn unused_variant(generics: &Generics, is_derived: bool) -> TokenStream {
 
 /// Generates calls that do nothing. They make the compiler report each type that can't be sent, at
 /// the first place where it is written. Also reports a name that two messages have.
-pub(crate) fn checks(handlers: &[Handler], generics: &Generics) -> TokenStream {
+pub(crate) fn checks(handlers: &[Handler], generics: &Generics, is_entity: bool) -> TokenStream {
     let sent = |handler: &&Handler| matches!(handler.kind, Kind::Call | Kind::Cast);
     let checks = handlers.iter().filter(sent).flat_map(|handler| {
         let inputs = handler
@@ -198,7 +198,13 @@ pub(crate) fn checks(handlers: &[Handler], generics: &Generics) -> TokenStream {
                 _ => (ty.span(), ty.to_token_stream()),
             });
         let types = inputs.chain(reply);
-        types.map(|(span, ty)| quote_spanned! { span=> __noex::__private::is_message::<#ty>(); })
+        types.map(move |(span, ty)| {
+            if is_entity {
+                quote_spanned! { span=> __noex::__private::is_entity_message::<#ty>(); }
+            } else {
+                quote_spanned! { span=> __noex::__private::is_message::<#ty>(); }
+            }
+        })
     });
     let duplicates = [Kind::Call, Kind::Cast].into_iter().filter_map(|kind| {
         let handlers = handlers.iter().filter(|handler| handler.kind == kind);

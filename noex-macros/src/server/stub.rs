@@ -119,13 +119,13 @@ pub(super) fn expand(errors: Error, arguments: &TokenStream, block: &ItemImpl) -
 /// Generates the method of a call or a cast, with as many parameters as its callers pass.
 fn method(function: &ImplItemFn, unknown: &Ident) -> Option<TokenStream> {
     let mut kinds = function.attrs.iter().filter_map(Kind::of);
-    kinds.find(|kind| matches!(kind, Kind::Call | Kind::Cast))?;
+    let kind = kinds.find(|kind| matches!(kind, Kind::Call | Kind::Cast))?;
 
     let mut parameters = Vec::new();
     for input in &function.sig.inputs {
         if let FnArg::Typed(input) = input
             && !is_context(&input.ty)
-            && reply_to_argument(&input.ty).is_none()
+            && (kind == Kind::Cast || reply_to_argument(&input.ty).is_none())
         {
             parameters.push(quote! { _: #unknown });
         }

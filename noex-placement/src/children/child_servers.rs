@@ -11,6 +11,7 @@ use noex_core::sorted::{SortedMap, SortedSet};
 use noex_core::stop_budget::StopMark;
 use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, report};
 use noex_durable::{Residences, States, Store, Urgency, Vacate};
+use noex_gen_server::placed_types;
 use noex_registry::{ItemHolder, NameKeeper, Registry};
 use noex_supervisor::parts::{Outages, PlacedSpec, Tasks};
 use tokio::sync::mpsc;
@@ -96,6 +97,9 @@ impl Children {
         let mut fixed = SortedSet::new();
         for spec in builder.children {
             fixed.insert(spec.id().into());
+            if let Some(server) = spec.type_name() {
+                placed_types::add(node, server);
+            }
             let item = item_of(&builder.name, spec.id());
             if let Some(child) = children.insert(item, Child::new(spec, None)) {
                 let text = format!("two children have the id `{}`", child.spec.id());

@@ -97,7 +97,11 @@ impl Held {
 
     /// Replaces the message by its encoded form.
     pub(super) fn encode(self, node: &LocalNode, limit: usize) -> Result<Self, CallError> {
-        let mail = self.mail.encode(node, limit)?;
+        let mail = self.mail.encode(node, limit).inspect_err(|error| {
+            if *error == CallError::LocalOnly {
+                node.report_local_message(&self.to);
+            }
+        })?;
         Ok(Self { mail, ..self })
     }
 

@@ -134,6 +134,8 @@ pub struct ChildSpec {
     pub(crate) kind: ChildKind,
     pub(crate) is_significant: bool,
     movable: Option<&'static Movable>,
+    /// Returns the name of the server's type, if the child is a server.
+    type_name: Option<fn() -> &'static str>,
     /// The closure that starts the child. `None` after a temporary child has started, because it is
     /// never started again.
     start: Option<Arc<StartChild>>,
@@ -222,6 +224,7 @@ impl ChildSpec {
 
         Self {
             movable: const { &Movable::of::<S>() }.as_ref(),
+            type_name: Some(std::any::type_name::<S>),
             ..Self::with_start(id, begin)
         }
     }
@@ -293,6 +296,7 @@ impl ChildSpec {
             kind: ChildKind::Worker,
             is_significant: false,
             movable: None,
+            type_name: None,
             remote: None,
             start: Some(Arc::new(move |parent, given| start(parent, given))),
         }
@@ -436,6 +440,12 @@ impl PlacedSpec {
     #[must_use]
     pub fn id(&self) -> &str {
         self.0.id()
+    }
+
+    /// Returns the name of the server's type, if the child is a server.
+    #[must_use]
+    pub fn type_name(&self) -> Option<&'static str> {
+        self.0.type_name.map(|name| name())
     }
 
     /// Returns how the child is stopped.

@@ -263,7 +263,12 @@ impl Director {
         if let Some(server) = type_of_user(server) {
             let state = &mut *self.state();
             let action = format!("a {what} to {server} fails");
-            state.note(&state.actor().who, &action, format!("{action}: {error}"));
+            let text = match error {
+                // Its advice about local names would mislead in a story about a crash.
+                CallError::NoProcess => format!("{action}: no such process"),
+                _ => format!("{action}: {error}"),
+            };
+            state.note(&state.actor().who, &action, text);
             if is_in_scenario(state) {
                 state.stalls.handle_error(error);
             }

@@ -20,6 +20,7 @@ mod user_panics;
 mod init_errors;
 mod log_lines;
 mod mistakes;
+mod half_migrated;
 mod deadlocks;
 mod stopping;
 mod tasks;

@@ -11,7 +11,7 @@ use noex_gen_server::durable::{
     BoxFuture, LoadState, ServerType, format_of, has_casts, has_history, has_view, is_durable,
     load_state, server_type_of,
 };
-use noex_gen_server::{ServerRef, Start, StartError};
+use noex_gen_server::{ServerRef, Start, StartError, placed_types};
 
 use super::Entity;
 use super::erasure::kind_of;
@@ -232,6 +232,7 @@ impl AnyHost {
         };
 
         table(self.kind, node)?.seats.set_shared(self.shared);
+        placed_types::add(node, (self.kind.type_name)());
         if protocol == (self.kind.type_name)() {
             warn_if_renamed(node, protocol);
         }
