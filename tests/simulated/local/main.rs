@@ -4,6 +4,7 @@
 
 mod streams;
 mod own_events;
+mod event_turns;
 mod spawned;
 mod pauses;
 mod errors;
