@@ -23,6 +23,7 @@ mod commits;
 mod request_ids;
 mod until;
 mod alarms;
+mod events;
 mod hanging;
 mod messages;
 mod values;
