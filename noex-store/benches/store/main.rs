@@ -11,6 +11,7 @@
 //! | `file`, `postgres` | one store |
 //! | `plain` | durable calls against hand-written writes |
 //! | `calls` | calls with an id, an entry or a view against plain ones |
+//! | `events` | the events of a durable server against its casts |
 //! | `distant` | round trips to PostgreSQL, 20 ms away, also behind PgBouncer |
 //! | `transfers` | durable messages against an outbox and SQL, and their latency |
 //! | `backlog` | a message beside a long backlog of another sender, against a short one |
@@ -37,6 +38,7 @@
 
 mod speed;
 mod calls;
+mod events;
 mod distant;
 mod transfers;
 mod backlog;
@@ -63,9 +65,10 @@ use tokio::runtime::Runtime;
 use crate::scratch_store::ScratchStore;
 
 const STORES: [&str; 2] = ["file", "postgres"];
-const PARTS: [&str; 17] = [
+const PARTS: [&str; 18] = [
     "plain",
     "calls",
+    "events",
     "distant",
     "transfers",
     "backlog",
@@ -153,6 +156,7 @@ async fn measure(store: &str, part: &str, steady_time: Duration, receivers: u64)
     match part {
         "plain" => speed::measure(scratch).await,
         "calls" => calls::measure(scratch).await,
+        "events" => events::measure(scratch).await,
         "distant" => distant::measure(scratch).await,
         "transfers" => transfers::measure(scratch).await,
         "backlog" => backlog::measure(scratch).await,
