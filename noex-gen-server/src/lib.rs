@@ -44,6 +44,7 @@ mod agent;
 mod lifecycle;
 mod run;
 mod context;
+mod wake_queue;
 mod calls;
 #[doc(hidden)]
 pub mod detailed;

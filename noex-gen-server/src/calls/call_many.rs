@@ -3,13 +3,14 @@
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use noex_core::{CallError, ReplyTo, Wire};
+use noex_core::{CallError, ReplyTo, Wire, effects};
 use tokio::time::Instant;
 
 use super::CallOptions;
+use crate::wake_queue::WakeQueue;
 use crate::{Call, Dest, GenServer};
 
 /// The results of a call to several servers, in the order in which the servers were listed. Each
@@ -35,6 +36,10 @@ pub struct CallMany<S: GenServer, R: Send + 'static, T: IntoIterator, F> {
     unsent: Option<(T, F)>,
     options: CallOptions,
     calls: Calls<S, R, T::Item, F>,
+    /// The number of `calls` that are waiting.
+    waiting: usize,
+    /// The places of the calls that need a poll. `None` until the requests are sent.
+    woken: Option<WakeQueue>,
 }
 
 type Calls<S, R, D, F> = Vec<(D, State<Call<S, R, D, F>, R>)>;
@@ -56,6 +61,8 @@ where
             unsent: Some((to, make)),
             options: CallOptions::DEFAULT,
             calls: Vec::new(),
+            waiting: 0,
+            woken: None,
         }
     }
 
@@ -100,20 +107,10 @@ where
                     (to, State::Waiting(call))
                 })
                 .collect();
+            self.waiting = self.calls.len();
         }
-
-        let mut is_waiting = false;
-        for (_, state) in &mut self.calls {
-            let State::Waiting(call) = state else {
-                continue;
-            };
-            match Pin::new(call).poll(cx) {
-                Poll::Ready(result) => *state = State::Done(result),
-                Poll::Pending => is_waiting = true,
-            }
-        }
-        if is_waiting {
-            return Poll::Pending;
+        if self.waiting > 0 {
+            ready!(self.poll_calls(cx));
         }
 
         let mut outcome = CallManyOutcome {
@@ -128,6 +125,47 @@ where
             }
         }
         Poll::Ready(outcome)
+    }
+}
+
+impl<S, R, T, F> CallMany<S, R, T, F>
+where
+    S: GenServer,
+    R: Wire,
+    T: IntoIterator<Item: Dest<S> + Clone>,
+    F: FnOnce(ReplyTo<R>) -> S::Call + Clone,
+{
+    /// Sends the requests, and waits until no call is waiting.
+    fn poll_calls(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        // Otherwise each call of a durable server would wait for this with its own waker.
+        ready!(effects::poll_earlier(cx));
+
+        let count = self.calls.len();
+        let mut poll_call = |place: usize, cx: &mut Context<'_>| {
+            let (_, state) = &mut self.calls[place];
+            if let State::Waiting(call) = state
+                && let Poll::Ready(result) = Pin::new(call).poll(cx)
+            {
+                *state = State::Done(result);
+                self.waiting -= 1;
+            }
+            if self.waiting == 0 {
+                Poll::Ready(())
+            } else {
+                Poll::Pending
+            }
+        };
+
+        let is_sent = self.woken.is_some();
+        let woken = self.woken.get_or_insert_default();
+        if !is_sent {
+            for place in 0..count {
+                if poll_call(place, &mut Context::from_waker(&woken.waker(place))).is_ready() {
+                    return Poll::Ready(());
+                }
+            }
+        }
+        woken.poll_woken(cx, &mut poll_call)
     }
 }
 

@@ -1,19 +1,20 @@
 //! `TaskStream`: one task for each item of an iterator, with limited concurrency.
 
-use std::collections::VecDeque;
 use std::fmt;
 use std::future::{Future, poll_fn};
 use std::iter::Fuse;
 use std::num::NonZeroUsize;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use noex_core::ExitReason;
 use noex_core::call::deadline_after;
+use noex_core::sorted::SortedMap;
 use tokio::time::Instant;
 
 use super::{Task, TaskRef};
+use crate::wake_queue::WakeQueue;
 
 /// Runs one task for each item of an iterator, with limited concurrency. Created by
 /// [`Task::async_stream`].
@@ -54,7 +55,13 @@ pub struct TaskStream<I, F, W: Future> {
     concurrency_max: NonZeroUsize,
     ordered: bool,
     linked: bool,
-    running: VecDeque<TaskRef<W::Output>>,
+    /// The tasks whose results have not been returned, by the numbers of their items.
+    running: SortedMap<usize, TaskRef<W::Output>>,
+    /// The number of tasks that were started.
+    started: usize,
+    /// The number of the first task that `woken` does not know. An ordered stream tells it of none.
+    unwatched: usize,
+    woken: WakeQueue,
 }
 
 /// No field is ever pinned.
@@ -73,7 +80,10 @@ where
             concurrency_max,
             ordered: true,
             linked: true,
-            running: VecDeque::new(),
+            running: SortedMap::new(),
+            started: 0,
+            unwatched: 0,
+            woken: WakeQueue::default(),
         }
     }
 
@@ -144,30 +154,43 @@ where
             && let Some(item) = self.items.next()
         {
             let work = (self.make)(item);
-            self.running.push_back(if self.linked {
+            let task = if self.linked {
                 Task::spawn(work)
             } else {
                 Task::spawn_unlinked(work)
-            });
+            };
+            self.running.insert(self.started, task);
+            self.started += 1;
         }
-        let candidates = if self.ordered { 1 } else { self.running.len() };
-        for place in 0..candidates.min(self.running.len()) {
-            if let Poll::Ready(outcome) = Pin::new(&mut self.running[place]).poll(cx) {
-                self.running.remove(place);
-                return Poll::Ready(Some(outcome));
-            }
-        }
-        if self.running.is_empty() {
-            Poll::Ready(None)
+        let Some((&oldest, _)) = self.running.first_key_value() else {
+            return Poll::Ready(None);
+        };
+
+        let mut outcome = None;
+        let mut poll_task = |number: usize, cx: &mut Context<'_>| {
+            let Some(task) = self.running.get_mut(&number) else {
+                return Poll::Pending;
+            };
+            outcome = Some(ready!(Pin::new(task).poll(cx)));
+            self.running.remove(&number);
+            Poll::Ready(())
+        };
+        if self.ordered {
+            ready!(poll_task(oldest, cx));
         } else {
-            Poll::Pending
+            for number in self.unwatched..self.started {
+                self.woken.push(number);
+            }
+            self.unwatched = self.started;
+            ready!(self.woken.poll_woken(cx, &mut poll_task));
         }
+        Poll::Ready(outcome)
     }
 }
 
 impl<I, F, W: Future> Drop for TaskStream<I, F, W> {
     fn drop(&mut self) {
-        self.running.iter_mut().for_each(TaskRef::kill);
+        self.running.values_mut().for_each(TaskRef::kill);
     }
 }
 

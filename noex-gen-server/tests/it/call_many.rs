@@ -1,5 +1,7 @@
 //! Calls and casts to many servers.
 
+use std::num::NonZeroUsize;
+use std::pin::pin;
 use std::time::Duration;
 
 use noex_core::{CallError, ExitReason, LocalNode, NodeId, Pid, ReplyTo};
@@ -7,7 +9,7 @@ use noex_gen_server::{CastError, Context, Dest, Flow, GenServer, ServerRef};
 use noex_testkit::memory::{Net, id, on};
 use tokio::time::Instant;
 
-use crate::server::{Ask, Other, Probe, Tell};
+use crate::server::{Ask, Other, Probe, Tell, wakers_kept_by};
 
 /// Returns the replies of all servers in `to`. None of them may fail.
 async fn sums<D: Dest<Probe> + Clone>(
@@ -148,6 +150,28 @@ impl GenServer for Sum {
         self.0 += more;
         Flow::Continue
     }
+}
+
+#[tokio::test]
+async fn the_first_poll_sends_all_requests_and_later_ones_skip_the_unanswered_calls() {
+    const CALLS: usize = 1_000;
+    let node = LocalNode::start(id(1));
+    let _inside = node.enter();
+    let sum = Sum::start(()).await.unwrap();
+    let mut call = pin!(Sum::call_many(vec![&sum; CALLS], |reply| reply));
+    wakers_kept_by(call.as_mut());
+    assert_eq!(node.process_info(sum.pid()).unwrap().mailbox.len, CALLS);
+    assert_eq!(wakers_kept_by(call.as_mut()), 1);
+    assert_eq!(call.await.replies.len(), CALLS);
+}
+
+#[tokio::test(start_paused = true)]
+async fn calls_that_wait_for_room_are_sent_when_there_is_some() {
+    let node = LocalNode::start(id(1));
+    let start = Sum::start(()).mailbox_capacity(NonZeroUsize::MIN);
+    let sum = start.on(&node).await.unwrap();
+    let outcome = on(&node, Sum::call_many(vec![&sum; 1_000], |reply| reply)).await;
+    assert_eq!(outcome.replies.len(), 1_000);
 }
 
 #[tokio::test]

@@ -1,6 +1,8 @@
 //! A server for tests.
 
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{self, Wake, Waker};
 use std::time::Duration;
 
 use noex_core::mailbox::Info;
@@ -271,4 +273,21 @@ impl GenServer for Impostor {
     fn protocol() -> &'static str {
         Probe::protocol()
     }
+}
+
+/// Polls a pending `future` with a new waker, and returns how many copies of the waker it has kept.
+/// Each call or task that is polled with a waker keeps one.
+pub(crate) fn wakers_kept_by(future: Pin<&mut impl Future>) -> usize {
+    struct Unused;
+
+    impl Wake for Unused {
+        fn wake(self: Arc<Self>) {}
+    }
+
+    let counted = Arc::new(Unused);
+    let waker = Waker::from(Arc::clone(&counted));
+    let polled = future.poll(&mut task::Context::from_waker(&waker));
+    assert!(polled.is_pending());
+    drop(waker);
+    Arc::strong_count(&counted) - 1
 }

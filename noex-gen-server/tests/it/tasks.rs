@@ -1,6 +1,7 @@
 //! Tasks and streams of tasks.
 
 use std::num::NonZeroUsize;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -11,6 +12,8 @@ use noex_gen_server::task::{Task, await_many, yield_many};
 use noex_testkit::memory::{id, on, soon};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
+
+use crate::server::wakers_kept_by;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -165,6 +168,28 @@ async fn a_stream_keeps_the_order_and_the_concurrency_limit() {
     let values = on(&node, stream.collect()).await;
     assert_eq!(values, [1, 3, 2, 1].map(Ok));
     assert_eq!(most.load(Ordering::Relaxed), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unordered_stream_does_not_poll_the_tasks_that_still_run() {
+    let node = LocalNode::start(id(1));
+    let _inside = node.enter();
+    let work = |seconds| after(seconds, seconds);
+    let stream = Task::async_stream((1..=500).rev(), at_most(500), work);
+    let mut values = pin!(stream.unordered().collect());
+    wakers_kept_by(values.as_mut());
+    assert_eq!(wakers_kept_by(values.as_mut()), 1);
+    assert_eq!(values.await, Vec::from_iter((1..=500).map(Ok)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stream_can_become_unordered_while_its_tasks_run() {
+    let node = LocalNode::start(id(1));
+    let _inside = node.enter();
+    let work = |seconds| after(seconds, seconds);
+    let mut stream = Task::async_stream([1, 4, 3, 2], at_most(4), work);
+    assert_eq!(stream.next().await, Some(Ok(1)));
+    assert_eq!(stream.unordered().collect().await, [2, 3, 4].map(Ok));
 }
 
 #[tokio::test(start_paused = true)]
