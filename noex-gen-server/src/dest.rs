@@ -343,6 +343,13 @@ pub trait Whereis {
     fn __workers(&self) -> Option<&[Arc<str>]> {
         None
     }
+
+    /// Like [`whereis`](Self::whereis), for a message that is sent now. The workers of a pool take
+    /// turns.
+    #[doc(hidden)]
+    fn __take_turn(&self, node: &LocalNode) -> Option<Pid> {
+        self.whereis(node)
+    }
 }
 
 impl Whereis for str {
@@ -364,5 +371,9 @@ impl<N: Whereis + ?Sized> Whereis for &N {
 
     fn __workers(&self) -> Option<&[Arc<str>]> {
         (**self).__workers()
+    }
+
+    fn __take_turn(&self, node: &LocalNode) -> Option<Pid> {
+        (**self).__take_turn(node)
     }
 }

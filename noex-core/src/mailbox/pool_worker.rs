@@ -67,11 +67,11 @@ impl AnyMailbox<'_> {
 }
 
 impl LocalNode {
-    /// Increments a counter that belongs to the process `pid`, and returns its previous value. All
-    /// senders to a pool take turns by the counter of one worker.
+    /// Adds `count` to a counter that belongs to the process `pid`, and returns its previous value.
+    /// All senders to a pool take turns by the counter of one worker.
     #[doc(hidden)]
     #[must_use]
-    pub fn next_turn(&self, pid: Pid) -> usize {
+    pub fn add_turns(&self, pid: Pid, count: usize) -> usize {
         let Some(process) = self.process(pid) else {
             return 0;
         };
@@ -79,7 +79,7 @@ impl LocalNode {
         let mut locked = mailbox.locked.lock();
         let turns = &mut locked.state.extras().pool_worker.turns;
         let turn = *turns;
-        *turns = turn.wrapping_add(1);
+        *turns = turn.wrapping_add(count);
         turn
     }
 }

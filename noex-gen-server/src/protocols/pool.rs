@@ -39,7 +39,7 @@ impl<P: Protocol + ?Sized> PoolTarget<P> {
     /// Returns `None` if `pool` is not a pool, or has no running worker that accepts `P`.
     pub(super) fn choose(node: &LocalNode, pool: &Arc<dyn Whereis + Send + Sync>) -> Option<Self> {
         let workers = pool.__workers()?;
-        let chosen = match pool.whereis(node).and_then(|pid| find(node, pid)) {
+        let chosen = match pool.__take_turn(node).and_then(|pid| find(node, pid)) {
             Some(chosen) => chosen,
             // The least busy worker may have ended just now.
             None => workers.iter().find_map(|name| find_named(node, name))?,

@@ -191,12 +191,17 @@ impl PartitionSupervisor {
     /// message is sent between the calls. Partitions that are being restarted are skipped, unless
     /// all of them are being restarted.
     ///
+    /// The search ends at the first idle partition. If none is idle, it looks at all of them.
+    ///
     /// Like [`of`](Self::of), this method returns an address, not a pid. The address always refers
     /// to the same partition, and stays valid when the partition is restarted.
     #[must_use]
     pub fn any(&self) -> Partition {
-        let name = LocalNode::current().and_then(|node| self.take_turn(&node));
-        Partition(Ok(Arc::clone(name.unwrap_or(&self.partitions[0]))))
+        let name = match LocalNode::current() {
+            Some(node) => self.least_busy(&node, Turn::Take),
+            None => &self.partitions[0],
+        };
+        Partition(Ok(Arc::clone(name)))
     }
 
     /// Returns an address that routes each message to the next free partition, in arrival order.
@@ -218,48 +223,59 @@ impl PartitionSupervisor {
             .map(|name| Partition(Ok(Arc::clone(name))))
     }
 
-    /// Returns the next of the least busy partitions, or `None` if no partition takes messages.
-    fn take_turn(&self, node: &LocalNode) -> Option<&Arc<str>> {
-        let mut first_running = None;
-        let mut least_load = usize::MAX;
-        let mut least_busy = Vec::new();
-        for name in &*self.partitions {
-            let Some(pid) = node.whereis(name) else {
-                continue;
-            };
-            let load = match node.load_of(pid) {
-                Some((Status::Waiting, _)) => 0,
-                Some((Status::Handling, mailbox)) => 1 + mailbox.len,
-                Some(_) | None => continue,
-            };
-            first_running.get_or_insert(pid);
-            if load < least_load {
-                least_load = load;
-                least_busy.clear();
-            }
-            if load == least_load {
-                least_busy.push(name);
-            }
-        }
-
-        // A worker keeps the count, because a program can build this value anew for each message.
-        let turn = node.next_turn(first_running?);
-        Some(least_busy[turn % least_busy.len()])
-    }
-
-    /// Like [`take_turn`](Self::take_turn), but has no effect. That is enough for a protocol's
-    /// reference, which sends each message as soon as it has chosen the partition.
-    fn least_busy(&self, node: &LocalNode) -> &Arc<str> {
-        let info = |name: &str| node.load_of(node.whereis(name)?);
-        let load = |name: &&Arc<str>| match info(name) {
-            // Among idle partitions, the one that has handled the fewest messages comes first.
-            Some((Status::Waiting, mailbox)) => (0, mailbox.handled),
-            Some((Status::Handling, mailbox)) => (1 + mailbox.len, 0),
-            Some(_) | None => (usize::MAX, 0),
+    /// Returns the next of the least busy partitions, or the first one if none takes messages.
+    fn least_busy(&self, node: &LocalNode, turn: Turn) -> &Arc<str> {
+        // A worker keeps the turn, because a program can build this value anew for each message.
+        let Some(keeper) = self.partitions.iter().find_map(|name| node.whereis(name)) else {
+            return &self.partitions[0];
         };
-        let least = self.partitions.iter().min_by_key(load);
-        least.unwrap_or(&self.partitions[0])
+        let count = self.partitions.len();
+        // Advance before the search, so that concurrent senders begin at different partitions.
+        let first = node.add_turns(keeper, usize::from(turn == Turn::Take)) % count;
+        let name_after = |skipped: usize| &self.partitions[(first + skipped) % count];
+
+        let loads = (0..count).map(|skipped| load_of(node, name_after(skipped)));
+        let Some(skipped) = place_of_least(loads) else {
+            return &self.partitions[0];
+        };
+        if turn == Turn::Take && skipped > 0 {
+            let _previous = node.add_turns(keeper, skipped);
+        }
+        name_after(skipped)
     }
+}
+
+/// Whether a choice makes the next one begin at the following partition.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Turn {
+    Take,
+    Leave,
+}
+
+/// Returns the number of messages that a partition has, or `None` if it takes no messages.
+fn load_of(node: &LocalNode, name: &str) -> Option<usize> {
+    match node.load_of(node.whereis(name)?)? {
+        (Status::Waiting, _) => Some(0),
+        (Status::Handling, mailbox) => Some(1 + mailbox.len),
+        _takes_no_messages => None,
+    }
+}
+
+/// Returns the place of the first of the least `loads`. Reads no further than an idle partition.
+fn place_of_least(loads: impl Iterator<Item = Option<usize>>) -> Option<usize> {
+    let mut least_place = None;
+    let mut least_load = usize::MAX;
+    for (place, load) in loads.enumerate() {
+        match load {
+            Some(0) => return Some(place),
+            Some(load) if load < least_load => {
+                least_place = Some(place);
+                least_load = load;
+            }
+            Some(_) | None => {}
+        }
+    }
+    least_place
 }
 
 /// Makes the pool the target of a protocol's reference, as in `SinkRef::at(pool.clone())`.
@@ -269,7 +285,11 @@ impl PartitionSupervisor {
 /// server stays with the least busy one. Messages fail with `NoProcess` while no partition runs.
 impl Whereis for PartitionSupervisor {
     fn whereis(&self, node: &LocalNode) -> Option<Pid> {
-        node.whereis(self.least_busy(node))
+        node.whereis(self.least_busy(node, Turn::Leave))
+    }
+
+    fn __take_turn(&self, node: &LocalNode) -> Option<Pid> {
+        node.whereis(self.least_busy(node, Turn::Take))
     }
 
     fn __workers(&self) -> Option<&[Arc<str>]> {
@@ -349,6 +369,20 @@ mod tests {
             .collect();
         assert_eq!(names, ["p.0", "p.1", "p.0", "p.2"]);
         assert_eq!(four().of("alice"), four().of(&"alice".to_owned()));
+    }
+
+    #[test]
+    fn the_search_for_the_least_busy_partition_ends_at_an_idle_one() {
+        let mut loads = [Some(2), None, Some(0), Some(0), Some(1)].into_iter();
+        assert_eq!(place_of_least(&mut loads), Some(2));
+        assert_eq!(loads.len(), 2);
+    }
+
+    #[test]
+    fn without_an_idle_partition_the_first_of_the_least_busy_is_chosen() {
+        let loads = [Some(2), None, Some(1), Some(1)];
+        assert_eq!(place_of_least(loads.into_iter()), Some(2));
+        assert_eq!(place_of_least([None, None].into_iter()), None);
     }
 
     #[test]
