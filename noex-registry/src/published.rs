@@ -46,6 +46,11 @@ struct Members {
 }
 
 impl Members {
+    fn len(&self) -> usize {
+        let with_values = self.roster.as_ref().map_or(0, |roster| roster.values.len());
+        self.plain.len() + with_values
+    }
+
     fn has_value(&self, pid: Pid) -> bool {
         let roster = self.roster.as_ref();
         roster.is_some_and(|roster| roster.values.contains_key(&pid))
@@ -196,7 +201,12 @@ impl Published {
 
     /// Waits until a group has at least `count` members, and returns all of them.
     pub(crate) async fn wait_for_members(&self, group: &str, count: usize) -> Vec<Pid> {
-        let find = || Some(self.members(group)).filter(|members| members.len() >= count);
+        // Each join repeats this, so it must not copy a group that is still too small.
+        let find = || match self.groups.get(group) {
+            Some(members) if members.len() >= count => Some(members.sorted(..)),
+            None if count == 0 => Some(Vec::new()),
+            Some(_) | None => None,
+        };
         self.group_waiters.wait_for(group, find).await
     }
 
