@@ -3,8 +3,10 @@
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::task::{self, Waker};
 use std::time::Duration;
 
+use allocation_counter::measure;
 use noex_core::mailbox::{Incoming, Info};
 use noex_core::process::{Receiver, SpawnOptions};
 use noex_core::{CallError, ExitReason, LocalNode, NameError, Pid, ReplyTo};
@@ -62,6 +64,24 @@ async fn members_on_any_node_can_be_awaited() {
         registry(node).join("g", *pid).unwrap();
     }
     assert_eq!(found.await, Ok(sorted(pids)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_for_members_copies_no_group_that_is_too_small() {
+    const MEMBERS: usize = 1_000;
+    let (_network, nodes) = Network::with_nodes(1).await;
+    let _inside = nodes[0].enter();
+    assert_eq!(Group("g").wait_for_members(0).await, Ok(Vec::new()));
+
+    let mut found = pin!(Group("g").wait_for_members(MEMBERS));
+    let mut cx = task::Context::from_waker(Waker::noop());
+    for _ in 1..MEMBERS {
+        Group("g").join(idle(&nodes[0])).unwrap();
+        let counted = measure(|| assert!(found.as_mut().poll(&mut cx).is_pending()));
+        assert!(counted.bytes_total < 1_000, "{}", counted.bytes_total);
+    }
+    Group("g").join(idle(&nodes[0])).unwrap();
+    assert_eq!(found.await.unwrap().len(), MEMBERS);
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,8 +2,9 @@
 
 use std::num::NonZeroUsize;
 
+use allocation_counter::measure;
 use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo};
-use noex_gen_server::{Context, Flow, GenServer};
+use noex_gen_server::{Context, Flow, GenServer, Whereis};
 use noex_supervisor::{
     ChildSpec, DynamicSupervisor, DynamicSupervisorClient, Partition, PartitionSupervisor,
     Supervisor, SupervisorClient,
@@ -124,6 +125,23 @@ async fn any_gives_the_least_busy_partition_and_passes_over_one_that_does_not_ru
     supervisor.stop().await.unwrap();
     let answer = Worker::call(workers.any(), |reply: Call| reply).await;
     assert_eq!(answer, Err(CallError::NoProcess));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn any_makes_no_list_of_the_partitions_and_a_lookup_takes_no_turn() {
+    let node = LocalNode::start("a@127.0.0.1:4369".parse().unwrap());
+    let _inside = node.enter();
+    let workers = partitions(256);
+    workers.builder(Worker::start).start().await.unwrap();
+    for partition in workers.iter() {
+        ask(&partition).await;
+    }
+
+    for partition in workers.iter() {
+        assert_eq!(workers.whereis(&node), partition.whereis(&node));
+        let counted = measure(|| assert_eq!(workers.any(), partition));
+        assert_eq!(counted.count_total, 0);
+    }
 }
 
 #[test]
