@@ -10,13 +10,14 @@ use tokio::time::Instant;
 use crate::call::deadline_after;
 use crate::effects;
 use crate::id::{Pid, TimerRef};
+use crate::mailbox::Info;
 use crate::node::LocalNode;
 use crate::process::{AnyProcess, Contained, Process, current_process};
 use crate::timer::TimerMessage;
 
 impl LocalNode {
-    /// Posts [`Info::Timer`](crate::mailbox::Info::Timer) to `owner`, a process of this node, after
-    /// `delay`. The timer is removed if its owner ends.
+    /// Posts [`Info::Timer`] to `owner`, a process of this node, after `delay`. The
+    /// timer is removed if its owner ends.
     ///
     /// # Examples
     /// ```
@@ -43,6 +44,21 @@ impl LocalNode {
     pub fn start_timer(&self, owner: Pid, delay: Duration) -> TimerRef {
         let at = deadline_after(Instant::now(), delay);
         self.start_owned(owner, at, self.timer_message(owner, None))
+    }
+
+    /// Like [`start_timer`](Self::start_timer), but posts a timer without a delay before it returns,
+    /// unless an earlier timer of `owner` has yet to be posted.
+    #[doc(hidden)]
+    pub fn start_or_post_timer(&self, owner: Pid, delay: Duration) -> TimerRef {
+        if delay.is_zero()
+            && let Some(timer) = self.timers().skip_queue(owner, Instant::now())
+        {
+            if let Some(process) = self.timer_process(owner) {
+                process.post(Info::Timer(timer));
+            }
+            return timer;
+        }
+        self.start_timer(owner, delay)
     }
 
     /// Starts an earlier timer of `owner` again, with the same number. It is due at `at`.

@@ -1,9 +1,13 @@
 //! Pure: `TimerQueue`, the timers of one shard, ordered by the time at which they are due.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::time::Instant;
 
 use crate::id::{Pid, TimerRef};
+
+/// How many timers of one owner are searched for one that is due.
+const SEARCHED_MAX: usize = 16;
 
 /// The running timers of one shard, each with a value that is returned when it is due.
 #[derive(Debug)]
@@ -27,10 +31,14 @@ impl<T> TimerQueue<T> {
 
     /// Adds a timer that belongs to `owner`.
     pub(super) fn insert(&mut self, owner: Pid, at: Instant, value: T) -> TimerRef {
-        self.last_id += self.id_step;
-        let timer = TimerRef::from_bits(self.last_id);
+        let timer = self.next_number();
         self.insert_again(owner, timer, at, value);
         timer
+    }
+
+    pub(super) const fn next_number(&mut self) -> TimerRef {
+        self.last_id += self.id_step;
+        TimerRef::from_bits(self.last_id)
     }
 
     /// Starts a timer with a given number. Replaces the timer with this number if it is still
@@ -51,9 +59,8 @@ impl<T> TimerQueue<T> {
 
     /// Removes all timers of `owner`.
     pub(super) fn remove_all(&mut self, owner: Pid) -> Vec<T> {
-        let every = (owner, TimerRef::from_bits(0))..=(owner, TimerRef::from_bits(u64::MAX));
         let mut values = Vec::new();
-        for ((_, timer), at) in self.owned.extract_if(every, |_, _| true) {
+        for ((_, timer), at) in self.owned.extract_if(timers_of(owner), |_, _| true) {
             if let Some((_, value)) = self.due.remove(&(at, timer)) {
                 values.push(value);
             }
@@ -78,10 +85,24 @@ impl<T> TimerQueue<T> {
         self.owned.get(&(owner, timer)).copied()
     }
 
+    /// Returns `false` if no timer of `owner` is due. For an owner with many timers, the timers of
+    /// all owners count.
+    pub(super) fn may_have_due(&self, owner: Pid, now: Instant) -> bool {
+        if self.poll_timeout().is_none_or(|first| first > now) {
+            return false;
+        }
+        let mut own = self.owned.range(timers_of(owner)).enumerate();
+        own.any(|(searched, (_, at))| *at <= now || searched == SEARCHED_MAX)
+    }
+
     /// When the next timer is due.
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         self.due.first_key_value().map(|((at, _), _)| *at)
     }
+}
+
+const fn timers_of(owner: Pid) -> RangeInclusive<(Pid, TimerRef)> {
+    (owner, TimerRef::from_bits(0))..=(owner, TimerRef::from_bits(u64::MAX))
 }
 
 #[cfg(test)]
@@ -134,6 +155,20 @@ mod tests {
         queue.insert_again(one, timer, now + Duration::from_secs(1), "again");
         assert_eq!(drain(&mut queue, now), [""; 0]);
         assert_eq!(drain(&mut queue, now + Duration::from_secs(1)), ["again"]);
+    }
+
+    #[test]
+    fn a_due_timer_is_found_behind_any_number_of_later_ones() {
+        for later in 0..2 * SEARCHED_MAX {
+            let (mut queue, now, [one, two]) = setting();
+            for _ in 0..later {
+                queue.insert(one, now + Duration::from_secs(1), "later");
+            }
+            assert!(!queue.may_have_due(one, now));
+            queue.insert(one, now, "due");
+            assert!(queue.may_have_due(one, now));
+            assert!(!queue.may_have_due(two, now));
+        }
     }
 
     #[test]

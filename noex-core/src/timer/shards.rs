@@ -4,6 +4,7 @@
 //! stays when a timer is cancelled, so resetting a timer only locks its shard.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use parking_lot::Mutex;
@@ -12,10 +13,16 @@ use super::queue::TimerQueue;
 use crate::cores::Padded;
 use crate::id::{Pid, TimerRef};
 
+/// The index of no shard.
+const NO_SHARD: usize = usize::MAX;
+
 pub(super) struct TimerShards<T> {
     shards: Box<[Padded<Mutex<Shard<T>>>]>,
     /// When to look at which shard. It is locked after a shard.
     schedule: Padded<Mutex<BTreeSet<(Instant, usize)>>>,
+    /// The shard of the timer that has left its queue, and may not have been posted yet. It is set
+    /// under the lock of that shard.
+    posting: Padded<AtomicUsize>,
 }
 
 struct Shard<T> {
@@ -38,6 +45,7 @@ impl<T> TimerShards<T> {
         Self {
             shards: (0..count).map(shard).collect(),
             schedule: Padded::default(),
+            posting: Padded::new(AtomicUsize::new(NO_SHARD)),
         }
     }
 
@@ -63,6 +71,17 @@ impl<T> TimerShards<T> {
         (added, has_changed)
     }
 
+    /// Returns a number for a timer that is due `now`, and that the caller posts. Returns `None` if
+    /// that timer could overtake an earlier one of `owner`.
+    pub(super) fn skip_queue(&self, owner: Pid, now: Instant) -> Option<TimerRef> {
+        let mut shard = self.shard_of(owner).lock();
+        let is_posting = self.posting.load(Ordering::Acquire) == shard.index;
+        if is_posting || shard.queue.may_have_due(owner, now) {
+            return None;
+        }
+        Some(shard.queue.next_number())
+    }
+
     pub(super) fn remove(&self, owner: Pid, timer: TimerRef) -> Option<(Instant, T)> {
         self.shard_of(owner).lock().queue.remove(owner, timer)
     }
@@ -75,8 +94,10 @@ impl<T> TimerShards<T> {
         self.shard_of(owner).lock().queue.due_at(owner, timer)
     }
 
-    /// Removes and returns the earliest timer of all shards, if it is due.
+    /// Removes and returns the earliest timer of all shards, if it is due. The timer counts as
+    /// posted at the next call.
     pub(super) fn poll_due(&self, now: Instant) -> Option<(TimerRef, T)> {
+        self.posting.store(NO_SHARD, Ordering::Release);
         loop {
             let (at, index) = *self.schedule.lock().first()?;
             if at > now {
@@ -91,6 +112,7 @@ impl<T> TimerShards<T> {
             let due = shard.queue.poll_due(at);
             self.reschedule(&mut shard);
             if due.is_some() {
+                self.posting.store(index, Ordering::Release);
                 return due;
             }
         }
@@ -195,6 +217,22 @@ mod tests {
         assert!(matches!(setting.start(pid(2), 5), (_, true)));
         assert_eq!(setting.drain(10), [5]);
         assert_eq!(setting.shards.poll_timeout(), Some(setting.at(20)));
+    }
+
+    #[test]
+    fn no_timer_skips_the_queue_until_an_earlier_one_of_its_owner_is_posted() {
+        let setting = Setting::new(4);
+        let can_skip = |seconds| {
+            let timer = setting.shards.skip_queue(pid(1), setting.at(seconds));
+            timer.is_some()
+        };
+        setting.start(pid(1), 10);
+        assert!(can_skip(9));
+        assert!(!can_skip(10));
+        assert!(setting.shards.poll_due(setting.at(10)).is_some());
+        assert!(!can_skip(10));
+        assert!(setting.shards.poll_due(setting.at(10)).is_none());
+        assert!(can_skip(10));
     }
 
     #[test]

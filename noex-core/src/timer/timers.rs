@@ -2,6 +2,7 @@
 //!
 //! One task sleeps until the earliest timer of the node is due, and posts its message to the
 //! mailbox. The message thus gets its place in the queue on time, even while the process is busy.
+//! A server's timer without a delay skips that task, unless it could overtake an earlier timer.
 
 use std::any::Any;
 use std::sync::{OnceLock, Weak};
@@ -79,9 +80,19 @@ impl Timers {
         self.add(owner, |queue| queue.insert_again(owner, timer, at, message));
     }
 
-    fn add<R>(&self, owner: Pid, add: impl FnOnce(&mut TimerQueue<TimerMessage>) -> R) -> R {
+    /// Returns a number for a timer that is due `now`, and that the caller posts. Returns `None` if
+    /// the timer has to wait behind another one.
+    pub(crate) fn skip_queue(&self, owner: Pid, now: Instant) -> Option<TimerRef> {
+        self.shards().skip_queue(owner, now.into_std())
+    }
+
+    fn shards(&self) -> &TimerShards<TimerMessage> {
         let create = || TimerShards::new(self.sharding.timer_shards());
-        let (added, has_new_timeout) = self.shards.get_or_init(create).add(owner, add);
+        self.shards.get_or_init(create)
+    }
+
+    fn add<R>(&self, owner: Pid, add: impl FnOnce(&mut TimerQueue<TimerMessage>) -> R) -> R {
+        let (added, has_new_timeout) = self.shards().add(owner, add);
         if has_new_timeout {
             self.rearm.notify_one();
         }

@@ -264,7 +264,7 @@ impl PendingWork {
             origin: state.origins.begin_work(last_message),
             codec,
         });
-        let timer = node.start_timer(owner, delay);
+        let timer = node.start_or_post_timer(owner, delay);
         state.timers.insert(timer, Contained::new(entry));
         timer
     }
@@ -546,10 +546,9 @@ impl State {
     }
 
     fn due(&mut self, node: &LocalNode, owner: Pid, timer: TimerRef) -> Option<Expired> {
-        let now = Instant::now();
         if let Some(idle) = self.idle.as_mut().filter(|idle| idle.timer == Some(timer)) {
             let at = idle.since + idle.after;
-            if now < at {
+            if Instant::now() < at {
                 node.restart_timer(owner, timer, at);
                 return None;
             }
@@ -565,7 +564,7 @@ impl State {
         } = &mut **self.timers.get_mut(&timer)?
         {
             self.origins.begin_own_message(*origin);
-            *due = next_due(*due, *period, now);
+            *due = next_due(*due, *period, Instant::now());
             let message = make();
             node.restart_timer(owner, timer, *due);
             if !std::mem::replace(has_fired, true) {

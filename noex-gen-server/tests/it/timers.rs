@@ -1,6 +1,7 @@
 //! Timers, idle time-outs, continuations and hibernation.
 
 use std::any::Any;
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -286,4 +287,93 @@ async fn continuations_are_handled_before_the_next_message() {
         "1 continue stop",
     ];
     assert_eq!(news(&log), expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn timers_without_a_delay_are_queued_without_waking_another_task() {
+    let (_node, server, log) = doer().await;
+    tell(&server, |doer, cx| {
+        cx.cast_after(Duration::ZERO, "cast".into());
+        cx.send_after(Duration::ZERO, "info");
+        let queued = cx.node().process_info(cx.pid()).unwrap().mailbox.len;
+        doer.note(&format!("{queued} queued"));
+    })
+    .await;
+    sleep(SECOND).await;
+    assert_eq!(news(&log)[1..], ["0 2 queued", "0 cast", "0 info"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_timer_without_a_delay_can_be_cancelled_and_gets_behind_a_full_mailbox() {
+    let node = LocalNode::start(id(1));
+    let log = Log::default();
+    let start = Doer::start(Arc::clone(&log)).mailbox_capacity(NonZeroUsize::MIN);
+    let server = start.on(&node).await.unwrap();
+    let this = server.clone();
+    tell(&server, move |_, cx| {
+        this.cast("queued".into()).unwrap();
+        this.cast("refused".into()).unwrap_err();
+        let cancelled = cx.cast_after(Duration::ZERO, "cancelled".into());
+        cx.cast_after(Duration::ZERO, "timer".into());
+        assert_eq!(cx.read_timer(cancelled), Some(Duration::ZERO));
+        assert_eq!(cx.cancel_timer(cancelled), Some(Duration::ZERO));
+        assert_eq!(cx.cancel_timer(cancelled), None);
+    })
+    .await;
+    sleep(SECOND).await;
+    assert_eq!(news(&log)[1..], ["0 queued", "0 timer"]);
+}
+
+#[tokio::test]
+async fn a_timer_without_a_delay_does_not_overtake_one_that_is_overdue() {
+    let (_node, server, log) = doer().await;
+    tell(&server, |_, cx| {
+        let first = cx.cast_after(Duration::from_micros(10), "first".into());
+        while cx.read_timer(first) != Some(Duration::ZERO) {}
+        cx.cast_after(Duration::ZERO, "second".into());
+    })
+    .await;
+    let handled = async {
+        while log.lock().len() < 3 {
+            tokio::task::yield_now().await;
+        }
+    };
+    soon("both timers fire", handled).await;
+    let news = news(&log);
+    assert!(news[1].ends_with("first"), "{news:?}");
+}
+
+/// Casts to itself for ever, and counts the casts.
+struct Restless(u64);
+
+impl GenServer for Restless {
+    type Args = ();
+    type Call = ReplyTo<u64>;
+    type Cast = ();
+
+    async fn init((): (), cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+        cx.cast_after(Duration::ZERO, ());
+        Ok(Self(0))
+    }
+
+    async fn handle_call(&mut self, reply: ReplyTo<u64>, _cx: &mut Context<Self>) -> Flow {
+        reply.send(self.0);
+        Flow::Continue
+    }
+
+    async fn handle_cast(&mut self, (): (), cx: &mut Context<Self>) -> Flow {
+        self.0 += 1;
+        assert!(self.0 < 100_000, "the caller has had no turn");
+        cx.cast_after(Duration::ZERO, ());
+        Flow::Continue
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_endless_chain_of_timers_without_a_delay_lets_other_tasks_run() {
+    let node = LocalNode::start(id(1));
+    let server = Restless::start(()).on(&node).await.unwrap();
+    let earlier = server.call(|reply| reply).await.unwrap();
+    assert!(server.call(|reply| reply).await.unwrap() > earlier);
+    server.stop().await.unwrap();
 }

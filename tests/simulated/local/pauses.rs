@@ -154,7 +154,7 @@ impl Stage {
     #[cast]
     fn ring_now(&self, timers: usize, cx: &mut Context<Self>) {
         for _ in 0..timers {
-            cx.cast_after(Duration::ZERO, StageCast::Item);
+            cx.cast_after(SHORTEST_DELAY, StageCast::Item);
         }
     }
 
@@ -317,11 +317,14 @@ struct Alarms {
 
 const ALARMS: usize = 50_000;
 
+/// A timer without any delay would not pass through the task of the timers.
+const SHORTEST_DELAY: Duration = Duration::from_nanos(1);
+
 #[noex::server]
 impl Alarms {
     fn init(done: oneshot::Sender<Vec<usize>>, cx: &mut Context<Self>) -> Self {
         for number in 0..ALARMS {
-            cx.send_after(Duration::ZERO, number);
+            cx.send_after(SHORTEST_DELAY, number);
         }
         let numbers = Vec::new();
         let done = Some(done);
