@@ -21,7 +21,7 @@ pub(crate) const FEEDS: usize = 6;
 pub(crate) const SYMBOLS: u64 = 32;
 
 /// How many trades in a row have the same symbol.
-pub(crate) const RUN: u64 = 4;
+pub(crate) const RUN: u64 = 2;
 const PERIOD: Duration = Duration::from_millis(10);
 
 /// Returns `EXCHANGE_ADDR`, or else the address of an exchange that runs in this process.
@@ -30,12 +30,13 @@ pub(crate) async fn addr() -> anyhow::Result<SocketAddr> {
     if let Ok(addr) = std::env::var("EXCHANGE_ADDR") {
         return Ok(addr.parse()?);
     }
-    let start = || Arc::new(Exchange::default()).listen();
+    let start = || Exchange::new(u64::MAX).listen();
     Ok(*OWN.get_or_try_init(start).await?)
 }
 
-#[derive(Default)]
 pub(crate) struct Exchange {
+    /// How many trades each feed has. A test raises the number step by step.
+    pub(crate) trades: AtomicU64,
     /// The sequence number of the last trade that each feed has sent.
     pub(crate) sent: [AtomicU64; FEEDS],
     /// The highest sequence number of each feed that a client has acknowledged.
@@ -43,6 +44,14 @@ pub(crate) struct Exchange {
 }
 
 impl Exchange {
+    pub(crate) fn new(trades: u64) -> Arc<Self> {
+        Arc::new(Self {
+            trades: AtomicU64::new(trades),
+            sent: Default::default(),
+            acknowledged: Default::default(),
+        })
+    }
+
     /// Serves clients on a free port, for as long as the runtime runs.
     pub(crate) async fn listen(self: Arc<Self>) -> std::io::Result<SocketAddr> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
@@ -73,7 +82,11 @@ impl Exchange {
                     acknowledged.fetch_max(line?.context("closed")?.parse()?, Ordering::Relaxed);
                 }
                 _ = ticks.tick() => {
-                    sequence = sequence.max(acknowledged.load(Ordering::Relaxed)) + 1;
+                    sequence = sequence.max(acknowledged.load(Ordering::Relaxed));
+                    if sequence >= self.trades.load(Ordering::Relaxed) {
+                        continue;
+                    }
+                    sequence += 1;
                     writer.write_all(format!("{}\n", trade(sequence)).as_bytes()).await?;
                     self.sent[feed].store(sequence, Ordering::Relaxed);
                 }

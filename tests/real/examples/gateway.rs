@@ -12,17 +12,16 @@ use std::sync::mpsc::{self, TryRecvError};
 
 use noex_testkit::PostgresServer;
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
 use self::exchange::{Exchange, FEEDS, RUN, SYMBOLS};
-use crate::examples::support::{Example, TIMEOUT, node_command, poll};
+use crate::examples::support::{Example, node_command, poll};
 
 // The exchange runs on the worker, while the test blocks its own thread.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[ignore = "needs PostgreSQL"]
 async fn contract_c105_the_gateway_handles_each_trade_once_through_deployments_and_kills() {
     let postgres = PostgresServer::new().await;
-    let exchange = Arc::new(Exchange::default());
+    let exchange = Exchange::new(1);
     let addr = Arc::clone(&exchange).listen().await.unwrap();
     let start = |name: &str, seeds: &[Example]| {
         let mut command = node_command("gateway", name, seeds);
@@ -33,17 +32,17 @@ async fn contract_c105_the_gateway_handles_each_trade_once_through_deployments_a
     for name in ["a", "b", "c"] {
         nodes.push(start(name, &nodes));
     }
-    wait_for_new_trades(&exchange, &exchange.acknowledged);
+    wait_for(&exchange.acknowledged, 1);
 
     // A rolling restart.
     let mut orders = 0;
     for name in ["d", "e", "f"] {
         let mut old = nodes.remove(0);
-        let new = with_orders(&nodes, &mut orders, || {
+        let new = with_traffic(&exchange, &nodes, &mut orders, || {
             old.terminate();
             old.wait_for_success();
             let new = start(name, &nodes);
-            wait_for_new_trades(&exchange, &exchange.acknowledged);
+            wait_for(&exchange.acknowledged, load(&exchange.trades) + 5);
             new
         });
         nodes.push(new);
@@ -53,9 +52,9 @@ async fn contract_c105_the_gateway_handles_each_trade_once_through_deployments_a
     nodes.sort_by_key(|node| node.logged("subscribed").len());
     let mut victim = nodes.pop().unwrap();
     let viewers = watch_all(&nodes[0]);
-    with_orders(&nodes, &mut orders, || {
+    with_traffic(&exchange, &nodes, &mut orders, || {
         victim.kill();
-        wait_for_new_trades(&exchange, &exchange.acknowledged);
+        wait_for(&exchange.acknowledged, load(&exchange.trades) + 5);
     });
     assert_eq!(check_books(&exchange, viewers), orders);
 
@@ -64,7 +63,8 @@ async fn contract_c105_the_gateway_handles_each_trade_once_through_deployments_a
     let session = postgres.client().await;
     let lock = "BEGIN; LOCK TABLE noex_state IN EXCLUSIVE MODE";
     session.batch_execute(lock).await.unwrap();
-    wait_for_new_trades(&exchange, &exchange.sent);
+    let trades = exchange.trades.fetch_add(40, Ordering::Relaxed) + 40;
+    wait_for(&exchange.sent, trades);
     nodes.iter_mut().for_each(Example::kill);
     session.batch_execute("ROLLBACK").await.unwrap();
     let node = start("g", &[]);
@@ -75,21 +75,27 @@ async fn contract_c105_the_gateway_handles_each_trade_once_through_deployments_a
     assert_eq!(node.ask("GET /books/S32", "").0, 404);
 }
 
-/// Waits until each of the `counters` is 30 trades beyond what its feed has sent so far.
-fn wait_for_new_trades(exchange: &Exchange, counters: &[AtomicU64; FEEDS]) {
-    let goals = exchange.sent.each_ref().map(|sent| load(sent) + 30);
-    for (counter, goal) in counters.iter().zip(goals) {
+/// Waits until the counter of each feed has reached `goal`.
+fn wait_for(counters: &[AtomicU64; FEEDS], goal: u64) {
+    for counter in counters {
         poll(|| (load(counter) >= goal).then_some(()));
     }
 }
 
 /// Places and counts orders while `action` runs. None may fail, and the next trade fills each one.
-fn with_orders<T>(nodes: &[Example], count: &mut u64, action: impl FnOnce() -> T) -> T {
+/// Each feed gets a trade for each order, so a slow machine builds up no backlog.
+fn with_traffic<T>(
+    exchange: &Exchange,
+    nodes: &[Example],
+    count: &mut u64,
+    action: impl FnOnce() -> T,
+) -> T {
     let order = json!({ "limit": 0, "size": 1 }).to_string();
     std::thread::scope(|scope| {
         let (_running, stopped) = mpsc::channel::<()>();
         scope.spawn(move || {
             for node in nodes.iter().cycle() {
+                exchange.trades.fetch_add(1, Ordering::Relaxed);
                 let request = format!("POST /books/S{}/orders", *count % SYMBOLS);
                 assert_eq!(node.ask(&request, &order).0, 200);
                 *count += 1;
@@ -107,28 +113,29 @@ fn watch_all(node: &Example) -> Vec<TcpStream> {
     (0..SYMBOLS).map(watch).collect()
 }
 
-/// Checks that each book has got each trade so far once and in order, and returns what they have
-/// sold. A lost trade only shows after a later one, so this waits for the feeds' next round.
+/// Gives each book a few more trades, checks that it has got all of them once and in order, and
+/// returns what the books have sold.
 fn check_books(exchange: &Exchange, viewers: Vec<TcpStream>) -> u64 {
-    let rounds = |sent| load(sent) / (SYMBOLS * RUN) + 1;
-    let prices = exchange.sent.each_ref().map(|sent| rounds(sent) * RUN);
-    let deadline = Instant::now() + TIMEOUT;
+    let rounds = load(&exchange.trades).div_ceil(SYMBOLS * RUN) + 1;
+    let last_price = rounds * RUN;
+    exchange
+        .trades
+        .store(last_price * SYMBOLS, Ordering::Relaxed);
     let mut sold = 0;
     for viewer in viewers {
         let mut lines = BufReader::new(viewer).lines();
         sold += loop {
-            assert!(Instant::now() < deadline, "a feed has stopped");
             let line = lines.next().expect("the stream continues").unwrap();
             let Some(summary) = line.strip_prefix("data: ") else {
                 continue;
             };
             let summary: Value = serde_json::from_str(summary).unwrap();
             let mut is_complete = true;
-            for (feed, price) in prices.into_iter().enumerate() {
+            for feed in 0..FEEDS {
                 let ticker = &summary["tickers"][feed.to_string()];
                 assert_eq!(ticker["volume"], ticker["price"], "lost or repeated");
                 assert_eq!(ticker["upticks"], ticker["price"], "reordered");
-                is_complete &= ticker["price"].as_u64() > Some(price);
+                is_complete &= ticker["price"] == last_price;
             }
             if is_complete {
                 break summary["sold"].as_u64().unwrap();
