@@ -8,6 +8,8 @@ use crate::truth::InstanceIndex;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Dial {
     pub to: usize,
+    /// Whether the load balancer has chosen `to`.
+    pub is_balanced: bool,
     pub instance: InstanceIndex,
     pub session: Option<SessionId>,
 }

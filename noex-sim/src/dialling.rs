@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use noex_cluster::sim::{DialFailure, DialId, Endpoint, Input, Refusal, SessionId, Via};
 
+use crate::balancer::BALANCER;
 use crate::connection::{Connection, End, EndIndex};
 use crate::dial::{Dial, Step};
 use crate::node::{Condition, host_of, key_of};
@@ -16,16 +17,19 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl World {
     pub(crate) fn dial(&mut self, from: usize, dial: DialId, to: &Endpoint) {
-        let to = host_of(match to {
-            Endpoint::Address(address) => address.port(),
-            Endpoint::Node(node) => node.port(),
-        });
+        let is_balanced = *to == Endpoint::Address(BALANCER);
+        let to = match to {
+            Endpoint::Address(_) if is_balanced => self.balancer.choose(from, &mut self.rng),
+            Endpoint::Address(address) => host_of(address.port()),
+            Endpoint::Node(node) => host_of(node.port()),
+        };
         let instance = self.nodes[from].instance;
         self.nodes[from].sent.dials += 1;
         self.dials.insert(
             (from, dial),
             Dial {
                 to,
+                is_balanced,
                 instance,
                 session: None,
             },
@@ -50,13 +54,19 @@ impl World {
         };
 
         match answer {
-            // Four one-way trips: one for the answer, two to connect the lane, and one for the
-            // first message on it.
             Ok(()) => {
+                // Four one-way trips: one for the answer, two to connect the lane, and one for the
+                // first message on it. It takes four more if the balancer sends the lane to another
+                // node, so that it is dialled again at the advertised address.
+                let is_balanced = self
+                    .dials
+                    .get(&(from, dial))
+                    .is_some_and(|dial| dial.is_balanced);
+                let is_astray = is_balanced && self.balancer.choose(from, &mut self.rng) != to;
                 self.trip(
                     to,
                     from,
-                    4,
+                    if is_astray { 8 } else { 4 },
                     Step::Attach {
                         from,
                         dial,

@@ -204,6 +204,19 @@ pub(crate) fn join(figures: &Figures) -> Measured {
     }
 }
 
+pub(crate) fn balanced(figures: &Figures) -> Measured {
+    let joined = |share| figures.at("joined", share);
+    let downs = figures.sum("false");
+    Measured {
+        text: format!(
+            "p50 {:.1} s, max {:.1} s, {downs} false",
+            joined(0.5),
+            joined(1.0)
+        ),
+        is_met: joined(1.0) <= 180.0 && downs == 0.0,
+    }
+}
+
 pub(crate) fn sound(figures: &Figures) -> Measured {
     Measured {
         text: if figures.is_sound { "none" } else { "some" }.to_owned(),

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use noex_core::NodeDownReason;
 
+use crate::balancer::BALANCER;
+use crate::node::address_of;
 use crate::time::At;
 use crate::truth::{EventKind, Instance, InstanceIndex, Load, LogEntry, Truth};
 
@@ -90,6 +92,7 @@ pub fn all() -> Vec<Box<dyn Invariant>> {
         Box::new(Reasons),
         Box::new(SessionsBounded),
         Box::new(DialsBounded),
+        Box::new(SharedSeeds),
         Box::new(OneView),
     ]
 }
@@ -362,6 +365,44 @@ impl Invariant for DialsBounded {
             "{instance:?} has {} dials in progress, more than {DIALS_MAX}",
             load.dials
         ))
+    }
+}
+
+/// After all faults, live nodes that share the address of a seed are in one cluster, provided that
+/// a live node is at this address.
+#[derive(Debug)]
+struct SharedSeeds;
+
+impl Invariant for SharedSeeds {
+    fn name(&self) -> &'static str {
+        "nodes that share a seed address end in one cluster"
+    }
+
+    fn check_view(
+        &mut self,
+        of: InstanceIndex,
+        view: &[InstanceIndex],
+        truth: &Truth,
+    ) -> Result<(), String> {
+        let instances = (0..).map(InstanceIndex).take(truth.instances.len());
+        let living: Vec<InstanceIndex> = instances
+            .filter(|instance| !truth.is_over(*instance))
+            .collect();
+        for seed in &truth.instance(of).seeds {
+            let is_there =
+                |instance: &InstanceIndex| address_of(truth.instance(*instance).node) == *seed;
+            if *seed != BALANCER && !living.iter().any(is_there) {
+                continue;
+            }
+            for other in living.iter().filter(|other| **other != of) {
+                if truth.instance(*other).seeds.contains(seed) && !view.contains(other) {
+                    return Err(format!(
+                        "{of:?} shares {seed} with {other:?}, but doesn't consider it up"
+                    ));
+                }
+            }
+        }
+        Ok(())
     }
 }
 

@@ -17,6 +17,7 @@ mod queue;
 mod connection;
 mod dial;
 mod paths;
+pub mod balancer;
 pub mod tally;
 mod node;
 pub mod world;

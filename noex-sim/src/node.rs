@@ -22,6 +22,8 @@ pub(crate) struct Node {
     pub incarnation: u64,
     pub machine: Machine,
     pub condition: Condition,
+    /// The current addresses of each seed.
+    pub seeds: Vec<Vec<SocketAddr>>,
     /// When the next time-out of the machine is scheduled.
     pub timer_at: Option<At>,
     /// Inputs that have arrived while the process is paused.

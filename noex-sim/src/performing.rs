@@ -1,10 +1,10 @@
 //! The `World` methods that carry out the state machines' outputs, like a real node's driver.
 
-use noex_cluster::sim::{Message, Output, SessionId};
+use noex_cluster::sim::{Input, Message, Output, SessionId};
 
 use crate::connection::{EndIndex, Packet};
 use crate::truth::{EventKind, Load, LogEntry};
-use crate::world::World;
+use crate::world::{Event, World};
 use noex_core::Creation;
 
 /// The overhead of a message on the wire, in bytes: the length and kind fields of its frame, and
@@ -31,6 +31,7 @@ impl World {
                 self.nodes[host].neighbours = instances.collect();
             }
             Output::Notice(notice) => self.notices.push((host, notice)),
+            Output::Resolve { seed } => self.look_up(host, seed),
             Output::Dial { dial, to } => self.dial(host, dial, &to),
             Output::Proceed { dial } => self.proceed(host, dial),
             Output::CancelDial { dial } => drop(self.dials.remove(&(host, dial))),
@@ -55,11 +56,19 @@ impl World {
             Output::IdleSessionClosed { peer } => {
                 self.record_event(host, peer.creation, EventKind::IdleClosed);
             }
-            Output::Resolve { .. }
-            | Output::Stats { .. }
-            | Output::Forgotten { .. }
-            | Output::Status(_) => {}
+            Output::Stats { .. } | Output::Forgotten { .. } | Output::Status(_) => {}
         }
+    }
+
+    fn look_up(&mut self, host: usize, seed: usize) {
+        let node = &self.nodes[host];
+        let addresses = node.seeds[seed].clone();
+        let event = Event::Input {
+            host,
+            instance: node.instance,
+            input: Input::Resolved { seed, addresses },
+        };
+        self.queue.push(self.now, event);
     }
 
     fn send_message(&mut self, host: usize, session: SessionId, message: Message) {

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use crate::balancer::Balancing;
 use crate::goals::{
-    Figures, Measured, closing_idle, crash_messages, deaf, false_downs, idle, join, kill, leave,
-    observers, power_off, power_off_of_few, restarts, sound, split, spread,
+    Figures, Measured, balanced, closing_idle, crash_messages, deaf, false_downs, idle, join, kill,
+    leave, observers, power_off, power_off_of_few, restarts, sound, split, spread,
 };
 use crate::scenarios::Scenario;
 
@@ -264,6 +265,27 @@ pub(crate) const ROWS: &[Row] = &[
     .at(&[10, 100, 1_000])
     .quick_up_to(100),
     row(
+        "the seed is a round-robin balancer",
+        MERGED,
+        Scenario::Balanced(Balancing::RoundRobin),
+        balanced,
+    )
+    .at(&[4, 10, 100]),
+    row(
+        "the seed is a random balancer",
+        MERGED,
+        Scenario::Balanced(Balancing::Random),
+        balanced,
+    )
+    .at(&[4, 10, 100]),
+    row(
+        "the seed is a balancer that first pairs the nodes",
+        MERGED,
+        Scenario::Balanced(Balancing::Pairs),
+        balanced,
+    )
+    .at(&[4, 10, 100]),
+    row(
         "sessions lost while idle ones are closed",
         "0, no idle session left",
         Scenario::ClosingIdle,
@@ -298,4 +320,5 @@ pub(crate) const ROWS: &[Row] = &[
 
 const LOSS_1_SLOW: &str = "false downs at 1 % loss, 5 s × 3";
 const LOSS_5_SLOW: &str = "false downs at 5 % loss, 5 s × 3";
+const MERGED: &str = "one cluster ≤ 3 min, 0 false";
 const SPLIT: &str = "stable ≤ detection time + 1 interval, healed ≤ 2 s";

@@ -1,6 +1,7 @@
 //! The ground truth of a run: all node instances, and the events that each node received.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use noex_core::NodeDownReason;
@@ -18,6 +19,8 @@ pub struct InstanceIndex(pub u32);
 pub struct Instance {
     /// The host of the node.
     pub node: usize,
+    /// The addresses of the seeds with which it started.
+    pub seeds: Vec<SocketAddr>,
     /// When the process ended, for any reason.
     pub ended_at: Option<At>,
     /// When the node began to leave the cluster.

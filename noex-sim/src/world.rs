@@ -1,6 +1,7 @@
 //! `World`: the nodes, the network between them, and the clock.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use noex_cluster::sim::{
@@ -9,6 +10,7 @@ use noex_cluster::sim::{
 use noex_core::{Creation, NodeId, Peer};
 use rand::{RngExt, SeedableRng, rngs::StdRng};
 
+use crate::balancer::{BALANCER, Balancer, Balancing};
 use crate::connection::{Connection, EndIndex, Packet};
 use crate::dial::{Dial, Step};
 use crate::invariants::{self, Invariant, Violation};
@@ -57,6 +59,7 @@ pub struct World {
     pub(crate) dials: BTreeMap<(usize, DialId), Dial>,
     pub(crate) asked: BTreeMap<(usize, SessionId), (usize, DialId)>,
     pub(crate) paths: Paths,
+    pub(crate) balancer: Balancer,
     pub(crate) is_counting_bytes: bool,
     invariants: Vec<Box<dyn Invariant>>,
 }
@@ -116,6 +119,11 @@ impl World {
             dials: BTreeMap::new(),
             asked: BTreeMap::new(),
             paths: Paths::new(rules.detection_time()),
+            balancer: Balancer {
+                balancing: Balancing::Random,
+                size: 1,
+                connections: 0,
+            },
             is_counting_bytes: false,
             clock_error: 0.0,
             invariants: invariants::all(),
@@ -156,6 +164,23 @@ impl World {
     /// # Panics
     /// See [`start`](Self::start).
     pub fn start_as(&mut self, id: NodeId, host: usize, seeds: &[usize]) -> InstanceIndex {
+        self.truth.seeds.extend(seeds);
+        let addresses: Vec<SocketAddr> = seeds.iter().copied().map(address_of).collect();
+        self.start_with(id, host, &addresses)
+    }
+
+    /// Like [`start`](Self::start), with the load balancer as the only seed.
+    pub fn start_behind_balancer(&mut self, host: usize) -> InstanceIndex {
+        self.start_with(id_of(host), host, &[BALANCER])
+    }
+
+    /// Puts the first `size` hosts behind the load balancer.
+    pub const fn balance(&mut self, balancing: Balancing, size: usize) {
+        self.balancer.balancing = balancing;
+        self.balancer.size = size;
+    }
+
+    fn start_with(&mut self, id: NodeId, host: usize, seeds: &[SocketAddr]) -> InstanceIndex {
         let creation = Creation::from_bits(self.rng.random());
         let peer = Peer::new(id, creation);
         // The incarnation is the start time on the node's clock, which can be slow by up to
@@ -175,6 +200,7 @@ impl World {
         );
         self.truth.instances.push(Instance {
             node: host,
+            seeds: seeds.to_vec(),
             ended_at: None,
             left_at: None,
             silent_since: None,
@@ -191,6 +217,7 @@ impl World {
             incarnation,
             machine,
             condition: Condition::Running,
+            seeds: seeds.iter().map(|address| vec![*address]).collect(),
             timer_at: None,
             inbox: Vec::new(),
             rate: 1.0,
@@ -209,17 +236,23 @@ impl World {
 
         self.paths.power_on(host);
         self.truth.size = self.nodes.len();
-        self.truth.seeds.extend(seeds);
-        for (seed, target) in seeds.iter().enumerate() {
-            self.resolve(host, seed, &[*target]);
+        for (seed, address) in seeds.iter().enumerate() {
+            let addresses = vec![*address];
+            self.input(host, Input::Resolved { seed, addresses });
         }
         self.perform(host);
         instance
     }
 
+    /// Lets the name of a seed node resolve to these hosts. The node sees this at its next lookup.
+    pub fn set_seed(&mut self, host: usize, seed: usize, targets: &[usize]) {
+        self.nodes[host].seeds[seed] = targets.iter().copied().map(address_of).collect();
+    }
+
     /// Tells a node that the name of a seed node now resolves to these hosts.
     pub fn resolve(&mut self, host: usize, seed: usize, targets: &[usize]) {
-        let addresses = targets.iter().map(|target| address_of(*target)).collect();
+        self.set_seed(host, seed, targets);
+        let addresses = self.nodes[host].seeds[seed].clone();
         self.input(host, Input::Resolved { seed, addresses });
     }
 

@@ -8,9 +8,8 @@
 //! - If a member's host name has several addresses, the first 16 are dialled. Each attempt starts
 //!   250 ms after the previous one, or as soon as the previous one fails. Otherwise, an address
 //!   that drops packets would use up the call timeout.
-//! - A node recognizes its own addresses through a handshake, once per `reconnect_max_delay`. With
-//!   port forwarding, comparing against the machine's addresses can give both false positives and
-//!   false negatives.
+//! - A node recognizes its own addresses through a handshake. With port forwarding, comparing
+//!   against the machine's addresses can give both false positives and false negatives.
 //! - Lookups use the system resolver, which respects the hosts file and the search domains. SRV
 //!   records are not needed, because all nodes of a service use the same port.
 

@@ -33,6 +33,9 @@ use crate::secret::LinkKey;
 /// The maximum number of addresses of a host that are dialled. Few hosts have more than two.
 const ADDRESSES_MAX: usize = 16;
 
+/// The number of no session. The driver counts sessions from 1.
+const NO_SESSION: u64 = 0;
+
 /// Dials other nodes. Shared by the tasks of all dials.
 #[derive(Debug)]
 pub(super) struct Dialer {
@@ -60,6 +63,8 @@ struct Answered {
     address: SocketAddr,
     stream: PlainStream,
     dialled: Dialled,
+    /// Whether another key was refused at this address first.
+    follows_refusal: bool,
 }
 
 impl Dialer {
@@ -142,9 +147,12 @@ impl Dialer {
             Endpoint::Address(address) => vec![*address],
             Endpoint::Node(node) => self.addresses(node.host(), node.port()).await,
         };
-        let answered = self.first_answer(&addresses).await?;
+        let answered = self.first_answer(&addresses, Purpose::Session).await?;
         let greeting = Greeting::new(&answered.dialled.peer, answered.dialled.peer_key);
         self.seed_outages.lock().handle_success(answered.address);
+        if answered.follows_refusal && matches!(to, Endpoint::Address(_)) {
+            Box::pin(self.prove_secret(answered.address, &greeting.peer.id)).await;
+        }
 
         let Greeting { peer, key, .. } = greeting.clone();
         let identified = Input::Identified { dial, peer, key };
@@ -155,7 +163,7 @@ impl Dialer {
         let address = answered.address;
         let rest = async {
             let (control, session) = self.ask(answered, CONTROL_FRAME_SIZE_MAX).await?;
-            let lane = self.open_lane(address, session, &greeting).await?;
+            let lane = self.open_lane(to, address, session, &greeting).await?;
             Ok::<_, DialFailure>((control, lane))
         };
         let (control, lane) = match timeout(HANDSHAKE_TIMEOUT, Box::pin(rest)).await {
@@ -169,6 +177,24 @@ impl Dialer {
             control: Box::new(control),
             lane: Box::new(lane),
         })
+    }
+
+    /// Completes a handshake with a member that has refused one of the keys, by asking for a lane
+    /// that it can't have. A redial of a seed ends in the middle of the handshake, so the member
+    /// would otherwise only see the refusal, and warn about a wrong secret.
+    async fn prove_secret(&self, address: SocketAddr, node: &NodeId) {
+        let members = self.identity.local.peers();
+        if !members.iter().any(|member| member.id == *node) {
+            return;
+        }
+        let purpose = Purpose::Lane {
+            session: NO_SESSION,
+        };
+        if let Ok(answered) = self.answer(address, purpose).await {
+            let refused = self.ask(answered, CONTROL_FRAME_SIZE_MAX);
+            // Only the handshake matters, and not its verdict.
+            drop(timeout(self.answer_timeout, refused).await);
+        }
     }
 
     async fn addresses(&self, host: &str, port: u16) -> Vec<SocketAddr> {
@@ -187,12 +213,16 @@ impl Dialer {
 
     /// Dials the addresses, and returns the first connection that answers. If all fail, `NoAnswer`
     /// is preferred over other failures, because it is the most likely to be temporary.
-    async fn first_answer(&self, addresses: &[SocketAddr]) -> Result<Answered, DialFailure> {
+    async fn first_answer(
+        &self,
+        addresses: &[SocketAddr],
+        purpose: Purpose,
+    ) -> Result<Answered, DialFailure> {
         let answers = addresses
             .iter()
             .copied()
             .take(ADDRESSES_MAX)
-            .map(|address| self.answer(address, Purpose::Session));
+            .map(|address| self.answer(address, purpose));
         first_success(answers).await.map_err(|mut failures| {
             sort_by_key(&mut failures, |failure| {
                 !matches!(failure, DialFailure::NoAnswer)
@@ -211,7 +241,10 @@ impl Dialer {
             match timeout(self.answer_timeout, answer).await {
                 Ok(Ok(answered)) => {
                     self.key_memory.key_worked(address, &key, &keys);
-                    return Ok(answered);
+                    return Ok(Answered {
+                        follows_refusal: is_refused,
+                        ..answered
+                    });
                 }
                 Ok(Err(StreamError::Closed)) => is_refused = true,
                 // The peer has not checked the key. It has exited, or it has an older version and
@@ -300,6 +333,7 @@ impl Dialer {
             address,
             stream,
             dialled,
+            follows_refusal: false,
         })
     }
 
@@ -314,6 +348,7 @@ impl Dialer {
             address,
             mut stream,
             dialled,
+            ..
         } = answered;
         let ends = self.identity.ends(dialled.peer.creation);
         noex_core::debug!(%address, version = dialled.version, "handshake done");
@@ -358,24 +393,44 @@ impl Dialer {
         }
     }
 
-    /// Opens the lane of an accepted session. The node that answers must be the peer of that
-    /// session.
+    /// Opens the lane of a session that was accepted at `address`. The address of a seed can be that
+    /// of a load balancer, so if the peer doesn't answer there again, its advertised address is used.
     async fn open_lane(
         &self,
+        to: &Endpoint,
         address: SocketAddr,
         session: u64,
         greeting: &Greeting,
     ) -> Result<SecureStream, DialFailure> {
-        let lost = |_already_identified| DialFailure::Lost;
+        let mut answered = self.lane_answer(&[address], session, greeting).await;
+        if answered.is_err() && matches!(to, Endpoint::Address(_)) {
+            let node = &greeting.peer.id;
+            let advertised = self.addresses(node.host(), node.port()).await;
+            // The peer has just accepted the session, so a failure is no evidence against it.
+            answered = self
+                .lane_answer(&advertised, session, greeting)
+                .await
+                .map_err(|_no_evidence| DialFailure::Lost);
+        }
+        let (lane, _session) = self.ask(answered?, self.frame_size_max).await?;
+        Ok(lane)
+    }
+
+    /// Dials the lane of a session. The node that answers must be the peer of that session.
+    async fn lane_answer(
+        &self,
+        addresses: &[SocketAddr],
+        session: u64,
+        greeting: &Greeting,
+    ) -> Result<Answered, DialFailure> {
         let answered = self
-            .answer(address, Purpose::Lane { session })
+            .first_answer(addresses, Purpose::Lane { session })
             .await
-            .map_err(lost)?;
+            .map_err(|_already_identified| DialFailure::Lost)?;
         if !Greeting::new(&answered.dialled.peer, answered.dialled.peer_key).is_of(greeting) {
             return Err(DialFailure::Declined(Refusal::WrongKey));
         }
-        let (lane, _session) = self.ask(answered, self.frame_size_max).await?;
-        Ok(lane)
+        Ok(answered)
     }
 
     fn failure_of(&self, address: SocketAddr, error: &StreamError) -> DialFailure {

@@ -4,6 +4,7 @@
 mod outcome;
 mod scenario;
 mod endings;
+mod balanced;
 mod chaos;
 
 pub use outcome::Outcome;

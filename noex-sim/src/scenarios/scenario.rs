@@ -10,7 +10,8 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use super::outcome::{Outcome, count_of, seconds};
-use super::{chaos, endings};
+use super::{balanced, chaos, endings};
+use crate::balancer::Balancing;
 use crate::tally::Sent;
 use crate::time::At;
 use crate::truth::EventKind;
@@ -56,6 +57,8 @@ pub enum Scenario {
     RollingRestart,
     /// All nodes start within five seconds, with three seed nodes.
     Join,
+    /// All nodes start within a second, and their only seed is a load balancer.
+    Balanced(Balancing),
     /// Sessions are opened on demand, and closed when they are idle.
     ClosingIdle,
     /// Random faults of all kinds.
@@ -124,6 +127,9 @@ impl Run {
             Scenario::Observers => observers(self),
             Scenario::RollingRestart => rolling_restart(self),
             Scenario::Join => join(self),
+            Scenario::Balanced(balancing) => {
+                balanced::run(self.rules(), balancing, self.size, self.seed)
+            }
             Scenario::ClosingIdle => closing_idle(self),
             Scenario::Chaos => chaos::run(self.rules(), self.size, self.seed, self.length),
         }
@@ -220,6 +226,12 @@ const NAMES: &[(&str, Scenario)] = &[
     ("observers", Scenario::Observers),
     ("rolling-restart", Scenario::RollingRestart),
     ("join", Scenario::Join),
+    (
+        "balancer-round-robin",
+        Scenario::Balanced(Balancing::RoundRobin),
+    ),
+    ("balancer-random", Scenario::Balanced(Balancing::Random)),
+    ("balancer-pairs", Scenario::Balanced(Balancing::Pairs)),
     ("closing-idle", Scenario::ClosingIdle),
     ("chaos", Scenario::Chaos),
 ];

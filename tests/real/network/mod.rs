@@ -14,3 +14,4 @@ pub(crate) mod dead_connections;
 mod losses;
 mod placement;
 mod advertising;
+mod seeds;

@@ -21,4 +21,6 @@ pub enum InjectedFault {
     RelayNothing,
     /// No node searches for lost members.
     SkipSearch,
+    /// The address of a seed is not dialled again while the node that answered there is up.
+    SkipRedial,
 }

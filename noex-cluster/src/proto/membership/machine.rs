@@ -520,7 +520,10 @@ impl Machine {
     }
 
     fn identified(&mut self, dial: DialId, peer: &Peer, key: [u8; 32]) {
-        let Some(target) = self.dials.identified(dial, peer, &mut self.cx) else {
+        let Some(target) = self
+            .dials
+            .identified(dial, peer, &self.tables, &mut self.cx)
+        else {
             return;
         };
 
@@ -534,6 +537,11 @@ impl Machine {
             DialTarget::Member(expected) | DialTarget::Contact(expected) if expected != peer => {
                 let member = self.tables.up_without_session(expected.creation);
                 self.handle_evidence(member.map(|(slot, _)| Evidence::Refuses(slot)));
+                if expected.id != peer.id {
+                    // The other node keeps answering, so the next dials back off as after a refusal.
+                    let how = Some(&DialFailure::Refused);
+                    return self.dials.retry(&target, how, &self.tables, &mut self.cx);
+                }
                 self.dials.retry(&target, None, &self.tables, &mut self.cx);
             }
             DialTarget::Address(_)

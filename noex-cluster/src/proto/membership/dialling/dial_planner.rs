@@ -4,16 +4,18 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use noex_core::{Creation, Peer};
+use rand::RngExt;
 
 use super::dial_schedule::DialSchedule;
 use super::dial_table::{Dial, DialTable, DialTarget};
-use super::discovery::Discovery;
+use super::discovery::{Discovery, is_forwarded};
 use crate::proto::membership::context::Context;
 use crate::proto::membership::injected_fault::InjectedFault;
 use crate::proto::membership::input::DialFailure;
 use crate::proto::membership::members::{Member, MemberSlot, MemberTable, ReportedState};
 use crate::proto::membership::message::{Life, MemberState};
 use crate::proto::membership::output::{DialId, Notice, Output};
+use crate::proto::membership::status::Status;
 use crate::proto::membership::tables::Tables;
 use crate::proto::wire::Refusal;
 
@@ -46,6 +48,8 @@ pub(crate) struct DialPlanner {
     discovery: Discovery,
     schedule: DialSchedule,
     dials: DialTable,
+    /// When an address of a seed is dialled again although a member has answered there.
+    redial_at: Option<Instant>,
 }
 
 /// What a failed dial reveals about a member that is up and has no session.
@@ -65,6 +69,7 @@ impl DialPlanner {
             discovery: Discovery::new(seeds, rules.discovery_interval, rules.backoff, cx.now),
             schedule: DialSchedule::default(),
             dials: DialTable::default(),
+            redial_at: None,
         }
     }
 
@@ -74,6 +79,9 @@ impl DialPlanner {
     pub(crate) fn resolved(&mut self, seed: usize, addresses: &[SocketAddr], cx: &mut Context) {
         self.discovery
             .resolved(seed, addresses, cx.now, &mut cx.rng);
+        if self.redial_at.is_none() && cx.rules.fault != InjectedFault::SkipRedial {
+            self.schedule_redial(cx);
+        }
     }
 
     /// Schedules a dial to a new neighbour. Unless `is_urgent` is set, the node with the greater id
@@ -242,12 +250,14 @@ impl DialPlanner {
     // The steps of a dial.
 
     /// Records that `peer` answered a dial. Returns the original target, or `None` if the dial is
-    /// unknown or was postponed. A probe ends here; other dials wait for [`proceed`](Self::proceed)
-    /// or [`decline`](Self::decline).
+    /// unknown or has ended at a seed's address. A probe ends here, and so does a dial that the wrong
+    /// node has answered. Other dials wait for [`proceed`](Self::proceed) or
+    /// [`decline`](Self::decline).
     pub(crate) fn identified(
         &mut self,
         dial: DialId,
         peer: &Peer,
+        tables: &Tables,
         cx: &mut Context,
     ) -> Option<DialTarget> {
         let target = self.dials.get(dial).map(|dial| dial.target.clone());
@@ -259,22 +269,16 @@ impl DialPlanner {
                 }
             }
             &Some(DialTarget::Address(address)) => {
-                if let Some(expected) = self.discovery.answered(address, peer) {
-                    let found = peer.id.clone();
-                    cx.notice(Notice::SeedNameMismatch {
-                        address,
-                        expected,
-                        found,
-                    });
-                }
-                if self.dials.is_proceeding_to_seed() {
+                if !self.seed_answered(address, peer, tables, cx) {
                     self.dials.cancel(dial, cx);
-                    self.discovery.postpone(address, cx.now);
                     return None;
                 }
             }
             Some(DialTarget::Member(expected) | DialTarget::Contact(expected)) => {
-                if expected != peer {
+                // Another node at a member's address may belong to another installation.
+                if expected.id != peer.id {
+                    self.dials.cancel(dial, cx);
+                } else if expected != peer {
                     self.dials.retarget(dial, peer.clone());
                 }
             }
@@ -361,6 +365,7 @@ impl DialPlanner {
     pub(crate) fn handle_timeout(&mut self, tables: &Tables, cx: &mut Context) {
         if !cx.is_leaving() {
             self.dial_seeds(tables, cx);
+            self.redial_seed(tables, cx);
             self.dial_members(tables, cx);
         }
     }
@@ -382,7 +387,11 @@ impl DialPlanner {
     }
 
     pub(crate) fn timeout(&self) -> Option<Instant> {
-        let timeouts = [self.discovery.timeout(), self.schedule.timeout()];
+        let timeouts = [
+            self.discovery.timeout(),
+            self.redial_at,
+            self.schedule.timeout(),
+        ];
         timeouts.into_iter().flatten().min()
     }
 
@@ -418,6 +427,85 @@ impl DialPlanner {
                 self.dials.begin(DialTarget::Address(at), cx);
             }
         }
+    }
+
+    /// Dials one address of a seed again if that is due. A load balancer can lead to another part of
+    /// the cluster each time.
+    fn redial_seed(&mut self, tables: &Tables, cx: &mut Context) {
+        if !cx.is_due(self.redial_at) {
+            return;
+        }
+        self.schedule_redial(cx);
+
+        let is_up = |peer: &Peer| tables.members.up(peer.creation).is_some();
+        if self.dials.len() < DIALS_MAX
+            && let Some(at) = self.discovery.take_redial(is_up, &mut cx.rng)
+        {
+            self.dials.begin(DialTarget::Address(at), cx);
+        }
+    }
+
+    /// The delay is random, so that nodes that start together don't redial together.
+    fn schedule_redial(&mut self, cx: &mut Context) {
+        let share = cx.rng.random_range(0.5..=1.5);
+        self.redial_at = Some(cx.now + cx.rules.backoff.max.mul_f64(share));
+    }
+
+    /// Lets the next redial happen at any time within the interval. Of many nodes that start
+    /// together, some then redial at once, and merge the groups that a load balancer has formed.
+    fn hasten_redial(&mut self, cx: &mut Context) {
+        if let Some(redial_at) = &mut self.redial_at {
+            let share = cx.rng.random_range(0.0..=1.0);
+            *redial_at = (*redial_at).min(cx.now + cx.rules.backoff.max.mul_f64(share));
+        }
+    }
+
+    /// Records that `peer` answered at an address of a seed. Returns whether the dial goes on.
+    /// Otherwise, the next dial to the address is scheduled.
+    fn seed_answered(
+        &mut self,
+        address: SocketAddr,
+        peer: &Peer,
+        tables: &Tables,
+        cx: &mut Context,
+    ) -> bool {
+        let members = &tables.members;
+        let own = members.own_peer();
+        let is_in_cluster = |node: &Peer| node == own || members.up(node.creation).is_some();
+        let is_former_member =
+            |node: &Peer| !is_in_cluster(node) && members.by_life(node.creation).is_some();
+
+        let previous = self.discovery.found_at(address);
+        let is_first_answer = previous.is_none_or(|previous| previous == own);
+        let is_redial = previous.is_some_and(is_in_cluster);
+        let has_changed_hands =
+            previous.is_some_and(|previous| is_former_member(previous) && previous.id != peer.id);
+        if let Some(expected) = self.discovery.answered(address, peer) {
+            let found = peer.id.clone();
+            cx.notice(Notice::SeedNameMismatch {
+                address,
+                expected,
+                found,
+            });
+        }
+
+        let is_joining = cx.status() == Status::Starting || tables.sessions.len() == 0;
+        if peer == own && is_joining {
+            self.discovery
+                .reached_itself(address, &own.id, cx.now, &mut cx.rng);
+        } else if peer == own || (is_redial && is_in_cluster(peer)) {
+            self.discovery.settle(address, cx.now);
+        } else if has_changed_hands && !is_in_cluster(peer) {
+            self.discovery.doubt(address, cx.now);
+        } else if self.dials.is_proceeding_to_seed() {
+            self.discovery.postpone(address, cx.now);
+        } else {
+            if is_first_answer && is_forwarded(address, &peer.id) {
+                self.hasten_redial(cx);
+            }
+            return true;
+        }
+        false
     }
 
     fn dial_members(&mut self, tables: &Tables, cx: &mut Context) {

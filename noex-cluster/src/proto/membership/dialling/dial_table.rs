@@ -128,7 +128,7 @@ impl DialTable {
         }
     }
 
-    /// Changes the target of a dial to `peer`, which answered instead of the expected peer.
+    /// Changes the target of a dial to `peer`, which is another life (run) of the expected node.
     pub(super) fn retarget(&mut self, dial: DialId, peer: Peer) {
         if let Some(dial) = self.dials.get_mut(&dial) {
             dial.target = DialTarget::Member(peer);

@@ -1,12 +1,12 @@
 //! Pure: `Discovery`, the seeds, their addresses, and when to try each.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use noex_core::sorted::{SortedMap, sort};
-use noex_core::{Creation, Peer};
+use noex_core::{Creation, NodeId, Peer};
 use rand::RngExt;
-use rand::seq::SliceRandom;
+use rand::seq::{IteratorRandom, SliceRandom};
 
 use crate::proto::backoff::{Backoff, BackoffPolicy};
 
@@ -17,6 +17,9 @@ pub(super) const ADDRESSES_MAX: usize = 256;
 /// How long a dial to an address is postponed if too many dials are in progress, or if a session is
 /// being opened through another address.
 const POSTPONE_DELAY: Duration = Duration::from_millis(200);
+
+/// The first delay before a node that has reached itself at an address tries that address again.
+const SELF_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The seeds and their addresses. They are tried for as long as the node runs.
 #[derive(Debug)]
@@ -40,10 +43,14 @@ struct Seed {
 pub(super) struct Address {
     seed: usize,
     backoff: Backoff,
+    /// The back-off between dials that this node answers itself.
+    self_backoff: Backoff,
     dial_at: Option<Instant>,
     found: Option<Peer>,
     /// Whether a node answered, but was not asked for a session yet.
     is_postponed: bool,
+    /// Whether the next dial waits until the seed has been resolved again.
+    is_in_doubt: bool,
 }
 
 impl Discovery {
@@ -101,6 +108,22 @@ impl Discovery {
         due
     }
 
+    /// Takes a random address at which a node that `is_up` has answered, and that may lead to other
+    /// nodes too. It is not due again until the dial has ended.
+    pub(super) fn take_redial(
+        &mut self,
+        is_up: impl Fn(&Peer) -> bool,
+        rng: &mut impl RngExt,
+    ) -> Option<SocketAddr> {
+        let candidates = self.addresses.iter_mut().filter(|(at, address)| {
+            let may_be_shared = |found: &Peer| is_up(found) && !is_advertised(&found.id, **at);
+            address.dial_at.is_some() && address.found.as_ref().is_some_and(may_be_shared)
+        });
+        let (at, address) = candidates.choose(rng)?;
+        address.dial_at = None;
+        Some(*at)
+    }
+
     /// Updates the addresses of a seed: new ones are added, and missing ones are removed. If
     /// `found` is empty, the seed could not be resolved, and its addresses are kept. In both cases
     /// it is resolved again later.
@@ -115,6 +138,12 @@ impl Discovery {
         let Some(entry) = self.seeds.get_mut(seed) else {
             return;
         };
+        for address in self.addresses.values_mut() {
+            if address.seed == seed && address.is_in_doubt {
+                address.is_in_doubt = false;
+                address.dial_at = Some(now);
+            }
+        }
         if found.is_empty() {
             let delay = entry.backoff.next_delay(rng).min(self.interval);
             entry.resolve_at = Some(now + delay);
@@ -146,9 +175,16 @@ impl Discovery {
             let address = Address {
                 seed,
                 backoff,
+                self_backoff: Backoff::new(BackoffPolicy {
+                    base: SELF_RETRY_DELAY,
+                    max: policy.max,
+                    // Without jitter, a round-robin balancer could send each node to itself forever.
+                    jitter: true,
+                }),
                 dial_at: Some(now),
                 found: None,
                 is_postponed: false,
+                is_in_doubt: false,
             };
             (at, address)
         };
@@ -176,8 +212,45 @@ impl Discovery {
     pub(super) fn settle(&mut self, at: SocketAddr, now: Instant) {
         if let Some(address) = self.addresses.get_mut(&at) {
             address.backoff.reset();
+            address.self_backoff.reset();
             address.dial_at = Some(now + self.policy.max);
             address.is_postponed = false;
+        }
+    }
+
+    /// Schedules the next dial after this node has reached itself while it looks for a cluster. The
+    /// dial is soon if the address may be that of a load balancer.
+    pub(super) fn reached_itself(
+        &mut self,
+        at: SocketAddr,
+        own: &NodeId,
+        now: Instant,
+        rng: &mut impl RngExt,
+    ) {
+        if is_advertised(own, at) {
+            return self.settle(at, now);
+        }
+        if let Some(address) = self.addresses.get_mut(&at) {
+            address.backoff.reset();
+            address.dial_at = Some(now + address.self_backoff.next_delay(rng));
+            address.is_postponed = false;
+        }
+    }
+
+    /// Resolves the seed of the address at once, and dials the address again only afterwards,
+    /// because the seed may no longer have it.
+    pub(super) fn doubt(&mut self, at: SocketAddr, now: Instant) {
+        let Some(address) = self.addresses.get_mut(&at) else {
+            return;
+        };
+        address.dial_at = None;
+        address.found = None;
+        address.is_postponed = false;
+        address.is_in_doubt = true;
+        if let Some(seed) = self.seeds.get_mut(address.seed)
+            && let Some(resolve_at) = &mut seed.resolve_at
+        {
+            *resolve_at = now;
         }
     }
 
@@ -253,9 +326,22 @@ impl Discovery {
     }
 }
 
+/// Whether `at` is the address that the node advertises, so that it leads to no other node. This is
+/// unknown, and `false`, if the node advertises a host name.
+fn is_advertised(node: &NodeId, at: SocketAddr) -> bool {
+    let is_host = |ip: IpAddr| ip.to_canonical() == at.ip().to_canonical();
+    node.port() == at.port() && node.host().parse().is_ok_and(is_host)
+}
+
+/// Whether the node that answered at `at` advertises another IP address, as it does behind a load
+/// balancer.
+pub(super) fn is_forwarded(at: SocketAddr, node: &NodeId) -> bool {
+    let is_other = |ip: IpAddr| ip.to_canonical() != at.ip().to_canonical();
+    node.host().parse().is_ok_and(is_other)
+}
+
 #[cfg(test)]
 mod tests {
-    use noex_core::NodeId;
     use rand::{SeedableRng, rngs::StdRng};
 
     use super::*;

@@ -22,8 +22,15 @@
 //!    When the network is back, a new socket connects sooner than one that waits to retransmit.
 //! 5. **Seeds are dialled for as long as the node runs**, so that parts of a cluster that were
 //!    started separately merge. Only one seed at a time is asked for a session, because a single
-//!    session reveals all members. Seeds that are up are skipped.
-//! 6. **The number of dials is limited**, because each uses a socket. Dials to neighbours and for a
+//!    session reveals all members.
+//! 6. **The address of a seed can lead to several nodes**, as that of a load balancer does. So a
+//!    joining node that reaches itself tries again soon. Of the addresses at which a member has
+//!    answered, one is dialled again once per maximum back-off, and the dial ends if a member
+//!    answers. An address that the member advertises itself is skipped.
+//! 7. **The address of a member can pass to a node of another installation.** So a dial for a
+//!    member only opens a session with a node that has its ID. If the address is also that of a
+//!    seed, the seed is resolved again before the other node is asked for a session.
+//! 8. **The number of dials is limited**, because each uses a socket. Dials to neighbours and for a
 //!    partition check are exempt, because the detection time depends on them.
 
 mod discovery;
