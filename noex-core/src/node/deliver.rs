@@ -452,17 +452,21 @@ impl LocalNode {
         self.process(pid).is_some_and(|process| process.post(info))
     }
 
-    /// Like [`post`](Self::post), for a request to stop that is no [`Info::Stop`]. A server with
-    /// events must know of it, or they would delay the messages before it.
+    /// Like [`post`](Self::post), for a request to stop that is no [`Info::Stop`].
     #[doc(hidden)]
     pub fn post_stop(&self, pid: Pid, request: Info) -> bool {
-        let Some(process) = self.process(pid) else {
-            return false;
-        };
-        if process.origin().process_type().has_events {
+        self.expect_stop(pid);
+        self.post(pid, request)
+    }
+
+    /// Lets a server with events put its mailbox first, because it will be asked to stop.
+    #[doc(hidden)]
+    pub fn expect_stop(&self, pid: Pid) {
+        if let Some(process) = self.process(pid)
+            && process.origin().process_type().has_events
+        {
             process.mailbox().note_queued_stop();
         }
-        process.post(request)
     }
 
     /// Lets `pid` accept casts while it stops, because another process gets what it leaves behind.

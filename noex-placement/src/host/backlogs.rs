@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use noex_core::inspect::Status;
+use noex_core::inspect::{MessageKind, Status};
 use noex_core::{LocalNode, Pid};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
@@ -93,6 +93,7 @@ impl Backlog {
         if summary.mailbox.len == 0 || summary.status == Status::Suspended {
             return None;
         }
+        node.expect_stop(pid);
         let taken = summary.mailbox.handled;
         let end = taken + summary.mailbox.len as u64;
         Some(Self { pid, taken, end })
@@ -104,7 +105,10 @@ impl Backlog {
             return false;
         };
         self.taken = summary.mailbox.handled;
-        let is_idle = summary.mailbox.len == 0 && summary.status == Status::Waiting;
+        // A server with a busy source of events never waits.
+        let is_past_messages =
+            summary.status == Status::Waiting || summary.last_message == Some(MessageKind::Event);
+        let is_idle = summary.mailbox.len == 0 && is_past_messages;
         self.taken <= self.end && !is_idle
     }
 

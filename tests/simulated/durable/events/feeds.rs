@@ -2,7 +2,7 @@
 
 use noex::prelude::*;
 use noex::testing::{TestCluster, cluster};
-use test_servers::lists::secs;
+use test_servers::lists::{millis, secs};
 use tokio::time::sleep;
 
 use super::source::{self, Reader};
@@ -70,6 +70,11 @@ macro_rules! feed {
             fn skip(&mut self) {
                 self.position += 1;
                 self.reader = Reader::after(self.position);
+            }
+
+            #[cast]
+            async fn nap(&self) {
+                sleep(millis(1)).await;
             }
         }
     };
@@ -176,6 +181,10 @@ impl Kind {
 
     pub(super) async fn next_number(self) -> Result<u64, CallError> {
         with_feed!(self, |feed| feed.next_number().await)
+    }
+
+    pub(super) fn nap(self) {
+        with_feed!(self, |feed| feed.nap().unwrap());
     }
 }
 

@@ -69,3 +69,30 @@ async fn contract_c105_events_bring_the_reply_for_which_a_move_waits() {
         assert_eq!(log.lines("must leave its node"), [""; 0]);
     }
 }
+
+const SLOW_EVENT: Duration = Duration::from_millis(300);
+
+/// Returns how long the last host takes to stop, with a backlog of casts and so many slow `events`.
+async fn stop_time(kind: Kind, events: u64) -> Duration {
+    let net = kind.running().await;
+    source::with(|source| source.handler_time = SLOW_EVENT);
+    source::publish(events);
+    net.run_on("a", async { (0..900).for_each(|_| kind.nap()) })
+        .await;
+    let began = Instant::now();
+    net.stop("a").await;
+    began.elapsed()
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_c105_slow_events_do_not_prolong_a_stop() {
+    for kind in Kind::WITH_STATE {
+        let quiet = stop_time(kind, 0).await;
+        let busy = stop_time(kind, 1_000).await;
+        // One event is running, one comes before the backlog, and two before the request to stop.
+        assert!(
+            busy < quiet + 5 * SLOW_EVENT,
+            "{kind:?}: {busy:?}, {quiet:?}"
+        );
+    }
+}
