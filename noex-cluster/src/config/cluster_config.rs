@@ -163,7 +163,8 @@ impl ClusterConfig {
     /// without one.
     ///
     /// Without a secret, the default is `127.0.0.1` even if [`insecure`](Self::insecure) is set.
-    /// Use `::` if the machines communicate over IPv6, or over both IPv6 and IPv4.
+    /// Use `::` if the machines communicate over IPv6, or over both IPv6 and IPv4. With a secret,
+    /// that is the default if the node [advertises](Self::advertise) its machine's IPv6 address.
     #[must_use]
     pub fn listen(mut self, host: impl Into<String>) -> Self {
         self.listen = Some(host.into());

@@ -147,6 +147,9 @@ impl Dialer {
             Endpoint::Address(address) => vec![*address],
             Endpoint::Node(node) => self.addresses(node.host(), node.port()).await,
         };
+        if addresses.is_empty() {
+            self.report(DriverEvent::Unresolved { dial }).await;
+        }
         let answered = self.first_answer(&addresses, Purpose::Session).await?;
         let greeting = Greeting::new(&answered.dialled.peer, answered.dialled.peer_key);
         self.seed_outages.lock().handle_success(answered.address);

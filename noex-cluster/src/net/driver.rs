@@ -236,6 +236,7 @@ impl Driver {
     fn handle_event(&mut self, event: DriverEvent) {
         match event {
             DriverEvent::Input(input) => self.feed(input),
+            DriverEvent::Unresolved { dial } => self.paths.handle_unresolved(dial, now()),
             DriverEvent::DialFailed { dial, how } => {
                 self.dials.remove(&dial);
                 self.feed(Input::DialFailed { dial, how });

@@ -15,6 +15,8 @@ use crate::proto::wire::AcceptVerdict;
 pub(super) enum DriverEvent {
     /// An input that the driver only passes on to the membership machine.
     Input(Input),
+    /// The host name of a dial can't be resolved. `DialFailed` follows.
+    Unresolved { dial: DialId },
     /// A dial failed.
     DialFailed { dial: DialId, how: DialFailure },
     /// A dial was accepted, and all its streams are open.

@@ -35,6 +35,8 @@ pub(super) struct KeepAlive {
     /// Whether the peer has reported since the last check that its writer of the lane is late.
     is_peer_late: AtomicBool,
     has_stalled: AtomicBool,
+    /// Whether the lane has been silent for almost long enough to count as dead.
+    is_lane_silent: AtomicBool,
 }
 
 /// Returns how long a connection must be silent to count as dead.
@@ -52,6 +54,7 @@ impl KeepAlive {
             lane_ticked_at: Mutex::new(Instant::now()),
             is_peer_late: AtomicBool::new(false),
             has_stalled: AtomicBool::new(false),
+            is_lane_silent: AtomicBool::new(false),
         }
     }
 
@@ -87,9 +90,10 @@ impl KeepAlive {
     }
 
     /// Returns `true` if a connection has stopped delivering in either direction, without being
-    /// closed.
+    /// closed. A lane that is almost dead counts too: if it stalls in both directions, the peer may
+    /// notice that first, and close the session.
     pub(super) fn has_stalled(&self) -> bool {
-        self.has_stalled.load(Ordering::Relaxed)
+        self.has_stalled.load(Ordering::Relaxed) || self.is_lane_silent.load(Ordering::Relaxed)
     }
 
     /// Like [`SecureReader::fill`], but fails if the connection is dead.
@@ -113,12 +117,19 @@ impl KeepAlive {
                     {
                         self.has_stalled.store(true, Ordering::Relaxed);
                     }
+                    if stream == Stream::Lane && matches!(filled, Ok(true)) {
+                        self.is_lane_silent.store(false, Ordering::Relaxed);
+                    }
                     return filled;
                 }
                 _ = ticks.tick() => misses += 1,
             }
-            if stream == Stream::Lane && self.is_peer_late.swap(false, Ordering::Relaxed) {
-                misses = 0;
+            if stream == Stream::Lane {
+                if self.is_peer_late.swap(false, Ordering::Relaxed) {
+                    misses = 0;
+                }
+                let is_silent = misses > self.miss_threshold;
+                self.is_lane_silent.store(is_silent, Ordering::Relaxed);
             }
         }
 

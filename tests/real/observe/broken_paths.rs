@@ -75,6 +75,16 @@ impl Site {
         self.on(from).metric(&series).await == Some(1.0)
     }
 
+    /// Lets `b` ask the others for their reports, which can be larger than a packet, until its path
+    /// to `c` has this cause.
+    async fn asks_for_reports_until(&self, cause: &str) {
+        eventually_within(TIMEOUT, cause, async || {
+            get(self.on(B), "moment?view=events");
+            self.has_cause(B, C, cause).await
+        })
+        .await;
+    }
+
     /// Waits until the log, the metrics and `noex status` name the path from `from` to `to`. All
     /// nodes must still be ready.
     async fn reports(&self, from: usize, to: usize, cause: &str, remedy: &str) {
@@ -183,6 +193,23 @@ async fn contract_c104_firewalls_that_reset_connections_are_reported() {
 }
 
 #[tokio::test]
+#[ignore = "needs root, network namespaces and nft"]
+async fn firewalls_that_reset_open_sessions_are_reported() {
+    let site = behind_firewalls("tcp flags & rst == 0 ct packets > 40 reject with tcp reset");
+    site.asks_for_reports_until("reset").await;
+    site.nodes[B].node.logged(&["node reconnected"]).await;
+}
+
+#[tokio::test]
+#[ignore = "needs root, network namespaces and nft, and `cargo build -p noex-cli`"]
+async fn a_host_name_that_does_not_resolve_is_reported() {
+    let site = Site::start(Network::create(3), |host, plan| {
+        plan.variable("NOEX_ADVERTISE", &format!("host{host}.invalid"))
+    });
+    site.reports(B, C, "unresolved", "DNS records").await;
+}
+
+#[tokio::test]
 #[ignore = "needs root, network namespaces, nft and Chromium, and `cargo build -p noex-cli`"]
 async fn contract_c104_firewalls_that_reject_connections_are_in_the_picture_of_the_cluster() {
     let site = behind_firewalls(&format!("tcp dport {PORT} reject"));
@@ -223,12 +250,7 @@ async fn contract_c104_a_path_that_drops_full_sized_packets_is_reported_with_the
     let network = Network::create(3);
     network.set_bridge_rules(&between_b_and_c("meta length > 1400 drop"));
     let site = Site::start(network, |_, plan| plan);
-    eventually_within(TIMEOUT, "sessions stall", async || {
-        // `b` asks the others for their reports, which are larger than a packet.
-        get(site.on(B), "moment?view=events");
-        site.has_cause(B, C, "stalled").await
-    })
-    .await;
+    site.asks_for_reports_until("stalled").await;
     site.reports(B, C, "stalled", "MTU").await;
 
     site.network.set_bridge_rules(&[]);

@@ -8,11 +8,13 @@ use noex_core::NodeId;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum PathFault {
+    /// The host name that the member advertises can't be resolved.
+    Unresolved,
     /// Nothing answers at the member's address.
     Dropped,
     /// Connections to the member's address are refused.
     Refused,
-    /// Connections are accepted, and closed during the handshake.
+    /// Connections are accepted, and closed during the handshake or soon after it.
     Reset,
     /// Another node answers at the member's address. Its ID is not always known.
     OtherNode(Option<NodeId>),
@@ -25,6 +27,7 @@ impl PathFault {
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
+            Self::Unresolved => "unresolved",
             Self::Dropped => "dropped",
             Self::Refused => "refused",
             Self::Reset => "reset",
@@ -37,6 +40,10 @@ impl PathFault {
 impl fmt::Display for PathFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Unresolved => f.write_str(
+                "its host name can't be resolved; check the DNS records and the name servers, or \
+                 set its NOEX_ADVERTISE to an IP address",
+            ),
             Self::Dropped => f.write_str(
                 "nothing answers at its address; check the firewalls and routes between the two \
                  nodes, its NOEX_ADVERTISE and DNS caches",
@@ -46,8 +53,8 @@ impl fmt::Display for PathFault {
                  is forwarded, and that no firewall rejects them",
             ),
             Self::Reset => f.write_str(
-                "connections to its address are closed during the handshake; check its \
-                 NOEX_ADVERTISE, and the proxies and firewalls between the two nodes",
+                "connections to its address are closed during the handshake or soon after it; \
+                 check its NOEX_ADVERTISE, and the proxies and firewalls between the two nodes",
             ),
             Self::OtherNode(other) => {
                 match other {

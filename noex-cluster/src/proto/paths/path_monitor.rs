@@ -7,15 +7,9 @@ use noex_core::sorted::SortedMap;
 use noex_core::{Creation, NodeId, Peer};
 
 use super::path_fault::PathFault;
-use crate::proto::membership::{DialFailure, DialId, Endpoint, Input, Output, Rules, Via};
+use super::trouble::Trouble;
+use crate::proto::membership::{DialFailure, DialId, Endpoint, Input, Notice, Output, Rules, Via};
 use crate::proto::wire::Refusal;
-
-/// After this many detection times of failed dials, a path is broken even without a sign that the
-/// member is alive.
-const UNCONFIRMED_DETECTIONS: u32 = 4;
-
-/// How long a stall is remembered. Only a large message causes the next one.
-const STALL_MEMORY: Duration = Duration::from_mins(10);
 
 /// Decides which paths to other members are broken. It reads the inputs and outputs of the
 /// membership machine.
@@ -59,35 +53,6 @@ struct Dial {
     began_at: Instant,
     /// Whether the member has answered.
     is_identified: bool,
-}
-
-#[derive(Debug)]
-struct Trouble {
-    /// The failed dials since the last session.
-    outage: Option<Outage>,
-    stall: Option<Stall>,
-    /// When the path was last dialled, or has last failed.
-    tried_at: Instant,
-    /// The fault that is being reported.
-    fault: Option<PathFault>,
-}
-
-#[derive(Debug)]
-struct Outage {
-    /// When the first of the dials began.
-    since: Instant,
-    failed_at: Instant,
-    fault: PathFault,
-    /// Whether the member is known to have been alive after the first failure.
-    is_member_alive: bool,
-}
-
-/// The last session that has stalled.
-#[derive(Debug)]
-struct Stall {
-    at: Instant,
-    /// Whether it was not the first one, and no session has lasted since.
-    is_repeated: bool,
 }
 
 impl PathMonitor {
@@ -144,25 +109,30 @@ impl PathMonitor {
             } => self.dial_began(*dial, node, now),
             Output::CancelDial { dial } => self.dial_cancelled(*dial, now),
             Output::SessionOpened { peer, .. } => self.session_opened(&peer.id, now),
-            Output::SessionLost { peer } | Output::IdleSessionClosed { peer } => {
+            Output::SessionLost { peer } => self.session_lost(&peer.id, now),
+            Output::IdleSessionClosed { peer } => {
                 if let Some(member) = self.members.get_mut(&peer.id) {
                     member.opened_at = None;
                 }
             }
+            Output::Notice(Notice::Paused) => self.resumed(),
             Output::Stats { peer, age, .. } => self.heard_of(&peer.id, *age, now),
             // The other outputs say nothing about a path, and neither does the dial of a seed.
             _ => {}
         }
     }
 
+    /// Records that a dial fails because of its host name. For membership, it only has no answer.
+    pub(crate) fn handle_unresolved(&mut self, dial: DialId, now: Instant) {
+        if let Some(dial) = self.dials.remove(&dial) {
+            self.failed(&dial, PathFault::Unresolved, now);
+        }
+    }
+
     /// Records that a session is closed because one of its connections has stopped delivering.
     pub(crate) fn handle_stall(&mut self, node: &NodeId, now: Instant) {
         if self.members.contains_key(node) {
-            let trouble = self.trouble(node, now);
-            trouble.stall = Some(Stall {
-                at: now,
-                is_repeated: trouble.stall.is_some(),
-            });
+            self.trouble(node, now).session_stalled(now);
         }
     }
 
@@ -172,38 +142,24 @@ impl PathMonitor {
         for (node, trouble) in &mut self.troubles {
             let member = &self.members[node];
 
-            if member
-                .opened_at
-                .is_some_and(|at| now >= at + 2 * self.stall_time)
+            if let Some(opened_at) = member.opened_at
+                && now >= opened_at + 2 * self.stall_time
+                && trouble.session_lasted()
             {
-                if let Some(stall) = &mut trouble.stall {
-                    stall.is_repeated = false;
-                }
-                self.outputs.extend(trouble.heal(node));
+                let node = node.clone();
+                self.outputs.push_back(PathOutput::Healed { node });
             }
-            trouble
-                .stall
-                .take_if(|stall| now >= stall.at + STALL_MEMORY);
+            trouble.check(detection_time, now);
+            self.outputs.extend(report(node, trouble));
 
-            trouble.judge_outage(detection_time);
-            self.outputs.extend(trouble.report(node));
-
-            // Membership dials a neighbour within its longest back-off, so that this adds no dials
-            // to a neighbour whose path is broken.
-            let pause = match trouble.fault {
-                Some(_) => detection_time + self.rules.backoff.max,
-                None => detection_time,
-            };
-            if member.opened_at.is_none() && trouble.is_failing() && now >= trouble.tried_at + pause
-            {
-                trouble.tried_at = now;
+            if member.opened_at.is_none() && trouble.is_dial_due(&self.rules, now) {
+                trouble.tried(now);
                 let peer = member.creation;
                 self.outputs.push_back(PathOutput::Dial { peer });
             }
         }
 
-        self.troubles
-            .retain(|_, trouble| trouble.is_failing() || trouble.stall.is_some());
+        self.troubles.retain(|_, trouble| !trouble.is_over());
         self.check_at = if self.troubles.is_empty() {
             None
         } else {
@@ -231,7 +187,7 @@ impl PathMonitor {
         };
         self.dials.insert(dial, begun);
         if let Some(trouble) = self.troubles.get_mut(node) {
-            trouble.tried_at = now;
+            trouble.tried(now);
         }
     }
 
@@ -259,27 +215,9 @@ impl PathMonitor {
     }
 
     fn failed(&mut self, dial: &Dial, fault: PathFault, now: Instant) {
-        if self.members[&dial.to].opened_at.is_some() {
-            return;
-        }
-        let trouble = self.trouble(&dial.to, now);
-        if fault != PathFault::Stalled {
-            // If even a handshake fails, the size of the packets does not explain the last stall.
-            trouble.stall = None;
-        }
-        match &mut trouble.outage {
-            Some(outage) => {
-                outage.failed_at = now;
-                outage.fault = fault;
-            }
-            None => {
-                trouble.outage = Some(Outage {
-                    since: dial.began_at,
-                    failed_at: now,
-                    fault,
-                    is_member_alive: false,
-                });
-            }
+        if self.members[&dial.to].opened_at.is_none() {
+            self.trouble(&dial.to, now)
+                .dial_failed(fault, dial.began_at, now);
         }
     }
 
@@ -290,27 +228,41 @@ impl PathMonitor {
         let Some(trouble) = self.troubles.get_mut(node) else {
             return;
         };
-        trouble.outage = None;
-        if trouble
-            .stall
-            .as_ref()
-            .is_some_and(|stall| stall.is_repeated)
-        {
-            trouble.fault = Some(PathFault::Stalled);
-            self.outputs.extend(trouble.report(node));
-        } else {
-            self.outputs.extend(trouble.heal(node));
+        if trouble.session_opened(self.rules.detection_time()) {
+            let node = node.clone();
+            self.outputs.push_back(PathOutput::Healed { node });
+        }
+        self.outputs.extend(report(node, trouble));
+    }
+
+    fn session_lost(&mut self, node: &NodeId, now: Instant) {
+        let Some(member) = self.members.get_mut(node) else {
+            return;
+        };
+        // A dial that a signal has waited for also ends in this output.
+        let Some(opened_at) = member.opened_at.take() else {
+            return;
+        };
+        if now < opened_at + self.rules.detection_time() {
+            self.trouble(node, now).session_reset(opened_at, now);
+        } else if let Some(trouble) = self.troubles.get_mut(node) {
+            trouble.forget_resets();
+        }
+    }
+
+    /// A pause of this node fails the dials in progress, and makes a short outage seem long.
+    fn resumed(&mut self) {
+        self.dials.clear();
+        for trouble in self.troubles.values_mut() {
+            trouble.forget_outage();
         }
     }
 
     /// Records that the member was alive `age` ago. The age leaves out the time that the gossip has
     /// spent in the network, so it needs a margin.
     fn heard_of(&mut self, node: &NodeId, age: Duration, now: Instant) {
-        if let Some(trouble) = self.troubles.get_mut(node)
-            && let Some(outage) = &mut trouble.outage
-            && now - outage.since >= age.saturating_add(self.rules.heartbeat_interval)
-        {
-            outage.is_member_alive = true;
+        if let Some(trouble) = self.troubles.get_mut(node) {
+            trouble.member_was_alive(age.saturating_add(self.rules.heartbeat_interval), now);
         }
     }
 
@@ -318,13 +270,11 @@ impl PathMonitor {
     fn trouble(&mut self, node: &NodeId, now: Instant) -> &mut Trouble {
         self.check_at
             .get_or_insert(now + self.rules.heartbeat_interval);
-        let trouble = self.troubles.entry(node.clone()).or_insert(Trouble {
-            outage: None,
-            stall: None,
-            tried_at: now,
-            fault: None,
-        });
-        trouble.tried_at = now;
+        let trouble = self
+            .troubles
+            .entry(node.clone())
+            .or_insert(Trouble::new(now));
+        trouble.tried(now);
         trouble
     }
 }
@@ -344,32 +294,10 @@ impl Dial {
     }
 }
 
-impl Trouble {
-    fn judge_outage(&mut self, detection_time: Duration) {
-        let Some(outage) = &self.outage else { return };
-        let limit = if outage.is_member_alive {
-            detection_time
-        } else {
-            detection_time * UNCONFIRMED_DETECTIONS
-        };
-        if outage.failed_at >= outage.since + limit {
-            self.fault = Some(outage.fault.clone());
-        }
-    }
-
-    fn heal(&mut self, node: &NodeId) -> Option<PathOutput> {
-        self.fault.take()?;
-        Some(PathOutput::Healed { node: node.clone() })
-    }
-
-    fn report(&self, node: &NodeId) -> Option<PathOutput> {
-        Some(PathOutput::Broken {
-            fault: self.fault.clone()?,
-            node: node.clone(),
-        })
-    }
-
-    const fn is_failing(&self) -> bool {
-        self.outage.is_some() || self.fault.is_some()
-    }
+/// Returns the report of a path, if it is broken.
+fn report(node: &NodeId, trouble: &Trouble) -> Option<PathOutput> {
+    Some(PathOutput::Broken {
+        fault: trouble.fault()?.clone(),
+        node: node.clone(),
+    })
 }

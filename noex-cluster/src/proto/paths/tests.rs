@@ -7,8 +7,8 @@ use noex_core::{Creation, NodeDownReason, Peer};
 use super::{PathFault, PathMonitor, PathOutput};
 use crate::proto::backoff::BackoffPolicy;
 use crate::proto::membership::{
-    DialFailure, DialId, Endpoint, InjectedFault, Input, NodeStats, OBSERVERS, Output, Rules,
-    SessionId,
+    DialFailure, DialId, Endpoint, InjectedFault, Input, NodeStats, Notice, OBSERVERS, Output,
+    Rules, SessionId,
 };
 use crate::proto::wire::Refusal;
 
@@ -129,6 +129,12 @@ impl Path {
             peer: member(),
             session: SessionId(1),
         });
+    }
+
+    fn open_and_lose(&mut self, seconds: u32) {
+        self.open();
+        self.wait(seconds);
+        self.output(&Output::SessionLost { peer: member() });
     }
 
     fn open_and_stall(&mut self) {
@@ -284,4 +290,74 @@ fn stalls_that_are_rare_or_begin_an_outage_are_not_reported() {
         path.open();
         assert_eq!(path.fault, None);
     }
+}
+
+#[test]
+fn sessions_that_are_reset_are_reported_until_one_lasts() {
+    let mut path = Path::new();
+    for _ in 0..15 {
+        path.open_and_lose(1);
+        assert_eq!(path.fault, None);
+    }
+    for _ in 0..100 {
+        path.open_and_lose(1);
+        assert_eq!(path.fault, Some(PathFault::Reset));
+    }
+    path.open();
+    path.wait(45);
+    assert_eq!(path.fault, Some(PathFault::Reset));
+    path.wait(10);
+    assert_eq!(path.fault, None);
+    assert_eq!(path.monitor.poll_timeout(), None);
+}
+
+#[test]
+fn resets_that_are_few_or_rare_are_not_reported() {
+    let mut path = Path::new();
+    for _ in 0..3 {
+        for seconds in [14, 14, 15] {
+            path.open_and_lose(seconds);
+            assert_eq!(path.fault, None);
+        }
+    }
+    for _ in 0..5 {
+        path.open_and_lose(1);
+        assert_eq!(path.fault, None);
+        path.wait(610);
+    }
+    assert_eq!(path.monitor.poll_timeout(), None);
+    assert_eq!(path.dials_asked, 0);
+}
+
+#[test]
+fn a_dial_that_fails_because_this_node_was_paused_is_not_reported() {
+    let paused = Output::Notice(Notice::Paused);
+    let failed = Input::DialFailed {
+        dial: DIAL,
+        how: DialFailure::NoAnswer,
+    };
+    for is_pause_noticed_first in [true, false] {
+        let mut path = Path::new();
+        path.dial(None);
+        path.now += 100 * SECOND;
+        if is_pause_noticed_first {
+            path.output(&paused);
+            path.monitor.handle_input(&failed, path.now);
+        } else {
+            path.monitor.handle_input(&failed, path.now);
+            path.output(&paused);
+        }
+        path.wait(30);
+        assert_eq!(path.fault, None);
+    }
+}
+
+#[test]
+fn a_broken_path_stays_reported_after_a_pause() {
+    let mut path = Path::new();
+    path.fail_for(20, None, &DialFailure::Refused);
+    path.output(&Output::Notice(Notice::Paused));
+    path.wait(50);
+    assert_eq!(path.fault, Some(PathFault::Refused));
+    assert_eq!(path.dials_asked, 1);
 }
