@@ -111,6 +111,8 @@ fn contract_c104_one_manifest_advertises_the_address_of_a_pod_of_either_family()
                 .prefix(site.network.host(host).prefix())
                 .port(4369)
                 .seed(&format!("[{}]:4369", address(0)))
+                // An empty variable counts as unset, so the node listens on its default address.
+                .variable("NOEX_LISTEN", "")
                 .variable(
                     "NOEX_ADVERTISE",
                     &advertise.replace("$(POD_IP)", &address(host)),
