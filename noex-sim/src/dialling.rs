@@ -17,10 +17,10 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl World {
     pub(crate) fn dial(&mut self, from: usize, dial: DialId, to: &Endpoint) {
-        let is_balanced = *to == Endpoint::Address(BALANCER);
+        let is_balanced = [Endpoint::Address(BALANCER), Endpoint::Redial(BALANCER)].contains(to);
         let to = match to {
-            Endpoint::Address(_) if is_balanced => self.balancer.choose(from, &mut self.rng),
-            Endpoint::Address(address) => host_of(address.port()),
+            _ if is_balanced => self.balancer.choose(from, &mut self.rng),
+            Endpoint::Address(address) | Endpoint::Redial(address) => host_of(address.port()),
             Endpoint::Node(node) => host_of(node.port()),
         };
         let instance = self.nodes[from].instance;

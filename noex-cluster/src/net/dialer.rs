@@ -144,16 +144,25 @@ impl Dialer {
         proceed: &Notify,
     ) -> Result<DriverEvent, DialFailure> {
         let addresses = match to {
-            Endpoint::Address(address) => vec![*address],
+            Endpoint::Address(address) | Endpoint::Redial(address) => vec![*address],
             Endpoint::Node(node) => self.addresses(node.host(), node.port()).await,
         };
         if addresses.is_empty() {
             self.report(DriverEvent::Unresolved { dial }).await;
         }
-        let answered = self.first_answer(&addresses, Purpose::Session).await?;
+        let answered = match to {
+            // A failed redial is harmless: a balancer may have chosen a node that is gone.
+            Endpoint::Redial(address) => self
+                .answer_to_any_key(*address, Purpose::Session)
+                .await
+                .map_err(|_not_logged| DialFailure::Lost)?,
+            Endpoint::Address(_) | Endpoint::Node(_) => {
+                self.first_answer(&addresses, Purpose::Session).await?
+            }
+        };
         let greeting = Greeting::new(&answered.dialled.peer, answered.dialled.peer_key);
         self.seed_outages.lock().handle_success(answered.address);
-        if answered.follows_refusal && matches!(to, Endpoint::Address(_)) {
+        if answered.follows_refusal && to.is_seed() {
             Box::pin(self.prove_secret(answered.address, &greeting.peer.id)).await;
         }
 
@@ -193,7 +202,7 @@ impl Dialer {
         let purpose = Purpose::Lane {
             session: NO_SESSION,
         };
-        if let Ok(answered) = self.answer(address, purpose).await {
+        if let Ok(answered) = self.answer_to_any_key(address, purpose).await {
             let refused = self.ask(answered, CONTROL_FRAME_SIZE_MAX);
             // Only the handshake matters, and not its verdict.
             drop(timeout(self.answer_timeout, refused).await);
@@ -234,9 +243,19 @@ impl Dialer {
         })
     }
 
-    /// Connects to `address` and tries each key in turn, starting with the one that worked last
-    /// time.
+    /// Connects to `address`, and warns about a failure that points to a mistake in the setup.
     async fn answer(&self, address: SocketAddr, purpose: Purpose) -> Result<Answered, DialFailure> {
+        let answered = self.answer_to_any_key(address, purpose).await;
+        answered.map_err(|error| self.failure_of(address, &error))
+    }
+
+    /// Tries each key in turn, starting with the one that worked last time. Fails with `Closed` if
+    /// the peer has refused a key and accepted none.
+    async fn answer_to_any_key(
+        &self,
+        address: SocketAddr,
+        purpose: Purpose,
+    ) -> Result<Answered, StreamError> {
         let keys = self.identity.keys();
         let mut is_refused = false;
         for key in self.key_memory.order(address, &keys) {
@@ -253,19 +272,16 @@ impl Dialer {
                 // The peer has not checked the key. It has exited, or it has an older version and
                 // has closed the connection before it read all of a longer message.
                 Ok(Err(StreamError::Io(error))) if is_reset(&error) => {}
-                Ok(Err(error)) => return Err(self.failure_of(address, &error)),
-                Err(_elapsed) => return Err(DialFailure::NoAnswer),
+                Ok(Err(error)) => return Err(error),
+                Err(elapsed) => return Err(StreamError::Io(elapsed.into())),
             }
         }
 
-        if is_refused && self.warnings.is_due(address) {
-            report!(
-                warn, self.identity.local, EventKind::WrongSecret, %address,
-                "handshake rejected by the peer: it probably has another secret or another \
-                 cluster name; compare the two configurations"
-            );
+        if is_refused {
+            Err(StreamError::Closed)
+        } else {
+            Err(StreamError::Io(io::ErrorKind::ConnectionReset.into()))
         }
-        Err(DialFailure::Reset)
     }
 
     /// Tries the version of the handshake that worked last time, or else the highest one. If the
@@ -406,7 +422,7 @@ impl Dialer {
         greeting: &Greeting,
     ) -> Result<SecureStream, DialFailure> {
         let mut answered = self.lane_answer(&[address], session, greeting).await;
-        if answered.is_err() && matches!(to, Endpoint::Address(_)) {
+        if answered.is_err() && to.is_seed() {
             let node = &greeting.peer.id;
             let advertised = self.addresses(node.host(), node.port()).await;
             // The peer has just accepted the session, so a failure is no evidence against it.
@@ -446,8 +462,8 @@ impl Dialer {
                 noex_core::debug!(%address, %error, "connecting failed");
                 return DialFailure::NoAnswer;
             }
-            StreamError::Closed => return DialFailure::Reset,
-            StreamError::Handshake(_)
+            StreamError::Closed
+            | StreamError::Handshake(_)
             | StreamError::Record(_)
             | StreamError::Wire(_)
             | StreamError::Unexpected
@@ -459,6 +475,11 @@ impl Dialer {
             return DialFailure::Reset;
         }
         match error {
+            StreamError::Closed => report!(
+                warn, self.identity.local, EventKind::WrongSecret, %address,
+                "handshake rejected by the peer: it probably has another secret or another \
+                 cluster name; compare the two configurations"
+            ),
             StreamError::Handshake(
                 HandshakeError::Incompatible { .. }
                 | HandshakeError::UnsupportedVersion { .. }

@@ -23,8 +23,17 @@ pub struct SessionId(pub u64);
 pub enum Endpoint {
     /// An address of a seed.
     Address(SocketAddr),
+    /// An address of a seed that has already led to this node's cluster. A failure is not logged.
+    Redial(SocketAddr),
     /// The advertised address of a member.
     Node(NodeId),
+}
+
+impl Endpoint {
+    /// Whether this is an address of a seed, which can lead to several nodes.
+    pub(crate) const fn is_seed(&self) -> bool {
+        matches!(self, Self::Address(_) | Self::Redial(_))
+    }
 }
 
 /// An action that the membership machine asks the driver to perform.
@@ -128,7 +137,7 @@ impl fmt::Display for SessionId {
 impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Address(address) => address.fmt(f),
+            Self::Address(address) | Self::Redial(address) => address.fmt(f),
             Self::Node(node) => node.fmt(f),
         }
     }

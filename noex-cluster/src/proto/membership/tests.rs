@@ -364,6 +364,43 @@ fn a_postponed_seed_is_not_dialled_while_a_session_with_another_one_opens() {
 }
 
 #[test]
+fn a_seed_that_has_led_to_the_cluster_is_only_redialled_even_after_a_failure() {
+    let mut now = tokio::time::Instant::now().into_std();
+    let mut machine = Machine::new(own(), RULES, vec![None], 0, now);
+    let balancer = SocketAddr::from(([127, 0, 0, 2], 1));
+    let addresses = vec![balancer];
+    machine.handle_input(Input::Resolved { seed: 0, addresses }, now);
+    open(&mut machine, SESSION, peer(1), KEY, now).unwrap();
+
+    // The balancer chooses the member, a dead host, this node, and two more dead hosts.
+    let answers = [Some(peer(1)), None, Some(peer(0)), None, None];
+    let deadline = now + Duration::from_mins(5);
+    for (index, answer) in answers.into_iter().enumerate() {
+        let (dial, to) = loop {
+            assert!(now < deadline, "dial {index} is missing");
+            now += Duration::from_millis(100);
+            machine.handle_input(Input::Heard { session: SESSION }, now);
+            machine.handle_timeout(now);
+            if let Some(dial) = dials(&mut machine).pop() {
+                break dial;
+            }
+        };
+        let expected = match index {
+            0 => Endpoint::Address(balancer),
+            _ => Endpoint::Redial(balancer),
+        };
+        assert_eq!(to, expected, "dial {index}");
+        let key = KEY;
+        let how = DialFailure::Lost;
+        let input = match answer {
+            Some(peer) => Input::Identified { dial, peer, key },
+            None => Input::DialFailed { dial, how },
+        };
+        machine.handle_input(input, now);
+    }
+}
+
+#[test]
 fn a_node_that_learns_of_many_members_dials_only_its_neighbours() {
     let (mut machine, mut now) = machine(120);
     now += Duration::from_secs(2);

@@ -423,6 +423,8 @@ impl DialPlanner {
             let found = self.discovery.found_at(at);
             if found.is_some_and(|peer| tables.members.up(peer.creation).is_some()) {
                 self.discovery.settle(at, cx.now);
+            } else if found == Some(tables.members.own_peer()) && !is_looking(tables, cx) {
+                self.dials.begin_redial(at, cx);
             } else {
                 self.dials.begin(DialTarget::Address(at), cx);
             }
@@ -441,7 +443,7 @@ impl DialPlanner {
         if self.dials.len() < DIALS_MAX
             && let Some(at) = self.discovery.take_redial(is_up, &mut cx.rng)
         {
-            self.dials.begin(DialTarget::Address(at), cx);
+            self.dials.begin_redial(at, cx);
         }
     }
 
@@ -489,8 +491,7 @@ impl DialPlanner {
             });
         }
 
-        let is_joining = cx.status() == Status::Starting || tables.sessions.len() == 0;
-        if peer == own && is_joining {
+        if peer == own && is_looking(tables, cx) {
             self.discovery
                 .reached_itself(address, &own.id, cx.now, &mut cx.rng);
         } else if peer == own || (is_redial && is_in_cluster(peer)) {
@@ -645,6 +646,11 @@ impl Evidence {
             | DialFailure::NoAnswer => None,
         }
     }
+}
+
+/// Whether this node still looks for a cluster: it is starting, or has no session.
+fn is_looking(tables: &Tables, cx: &Context) -> bool {
+    cx.status() == Status::Starting || tables.sessions.len() == 0
 }
 
 /// Whether the member went down without leaving, and this node is responsible for redialling it.

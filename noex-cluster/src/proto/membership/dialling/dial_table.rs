@@ -65,9 +65,6 @@ impl Dial {
 impl DialTable {
     /// Starts a dial, unless this node is leaving.
     pub(super) fn begin(&mut self, target: DialTarget, cx: &mut Context) {
-        if cx.is_leaving() {
-            return;
-        }
         let to = match &target {
             DialTarget::Address(address) => Endpoint::Address(*address),
             DialTarget::Member(peer)
@@ -75,6 +72,18 @@ impl DialTable {
             | DialTarget::Probe(peer)
             | DialTarget::Stranger(peer) => Endpoint::Node(peer.id.clone()),
         };
+        self.begin_at(to, target, cx);
+    }
+
+    /// Like [`begin`](Self::begin), for an address of a seed that has already led to this cluster.
+    pub(super) fn begin_redial(&mut self, at: SocketAddr, cx: &mut Context) {
+        self.begin_at(Endpoint::Redial(at), DialTarget::Address(at), cx);
+    }
+
+    fn begin_at(&mut self, to: Endpoint, target: DialTarget, cx: &mut Context) {
+        if cx.is_leaving() {
+            return;
+        }
         self.last += 1;
         let dial = DialId(self.last);
         let begun = Dial {
