@@ -53,10 +53,18 @@ impl Turns {
         });
     }
 
+    /// Records that the server has waited this long for room in its commit queue. If an event has
+    /// filled that queue, the time counts as part of the event.
+    pub fn handle_full_queue(&mut self, waited: Duration) {
+        if self.events_in_a_row > 0 {
+            let owed = self.owed.as_ref().map_or(Duration::ZERO, |owed| owed.left);
+            self.handle_slow_event(owed + waited);
+        }
+    }
+
     /// Records that the server lets other tasks run. If it was busy with an event, the mailbox is
     /// next, so that slow events don't delay a message 32 times.
-    #[inline]
-    pub const fn handle_pause(&mut self) {
+    const fn handle_pause(&mut self) {
         if self.events_in_a_row > 0 {
             self.events_in_a_row = IN_A_ROW_MAX;
         }
@@ -212,6 +220,17 @@ mod tests {
             );
             assert_eq!(messages_before_event(&mut turns, each * MILLISECOND), 0);
         }
+    }
+
+    #[test]
+    fn the_wait_for_room_only_counts_after_an_event() {
+        let mut turns = Turns::default();
+        turns.handle_slow_event(5 * MILLISECOND);
+        turns.handle_full_queue(20 * MILLISECOND);
+        assert_eq!(messages_before_event(&mut turns, MILLISECOND), 25);
+        turns.handle_mailbox();
+        turns.handle_full_queue(20 * MILLISECOND);
+        assert_eq!(messages_before_event(&mut turns, MILLISECOND), 0);
     }
 
     #[test]

@@ -7,6 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::inspect::MessageKind;
 use noex_core::mailbox::{Incoming, Info};
 use noex_core::process::{
     Inbox, KeptMailbox, current_failure, current_pid, current_server, drop_contained, hand_over,
@@ -141,6 +142,15 @@ impl<'a> Ending<'a> {
     #[must_use]
     pub fn has_progressed(&self) -> bool {
         self.server.has_progressed()
+    }
+
+    /// Returns `true` if one of the server's own events has failed. Unlike a bad message, that event
+    /// is not used up, so the next process may fail in the same way.
+    #[must_use]
+    pub fn has_failed_in_event(&self) -> bool {
+        self.cause == Cause::Itself
+            && !self.reason.is_some_and(ExitReason::is_orderly)
+            && self.server.last_message() == Some(MessageKind::Event)
     }
 
     /// Returns what a durable server was doing when it began to end.
@@ -292,6 +302,7 @@ impl fmt::Debug for Ending<'_> {
 pub(crate) trait AnyServer {
     fn is_durable(&self) -> bool;
     fn has_progressed(&self) -> bool;
+    fn last_message(&self) -> Option<MessageKind>;
     fn activity(&self) -> Activity;
     fn take_seat(&self) -> Option<Seat>;
     fn pid(&self) -> Pid;
@@ -313,6 +324,10 @@ impl<S: GenServer> AnyServer for Stateless<'_, S> {
 
     fn has_progressed(&self) -> bool {
         self.cx.process().mailbox().handled() > 0
+    }
+
+    fn last_message(&self) -> Option<MessageKind> {
+        self.cx.last_message()
     }
 
     fn activity(&self) -> Activity {
@@ -375,7 +390,7 @@ pub struct Seat(Arc<Mutex<Remains>>);
 pub struct Remains {
     /// The last process that had the seat.
     pub pid: Option<Pid>,
-    /// Whether that process has handled a message.
+    /// Whether that process has handled a message, and has not failed in one of its events.
     pub has_progressed: bool,
     /// The state for the next process.
     pub state: Option<State>,
@@ -451,7 +466,7 @@ impl ExitHook for () {
         if let Some(seat) = seat
             && seat.has_owner()
         {
-            let has_progressed = ending.has_progressed();
+            let has_progressed = ending.has_progressed() && !ending.has_failed_in_event();
             ending.take();
             let mut remains = seat.lock();
             remains.has_progressed = has_progressed;

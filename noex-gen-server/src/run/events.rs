@@ -5,6 +5,7 @@ use std::marker::PhantomData;
 use std::mem;
 use std::pin::pin;
 use std::task::{self, Poll};
+use std::time::Duration;
 
 use noex_core::ExitReason;
 use noex_core::explorer::{self, Callback};
@@ -178,10 +179,14 @@ async fn handle_events<S: HasEvents<E>, O: ExitHook, E: Send, H: Handlers<S>>(
     stage: &mut Stage,
 ) -> Break<S> {
     loop {
-        if const { is_durable::<S>() }
-            && let Some(call) = poll_fn(|waker| server.poll_keeper(waker)).await
-        {
-            return Break::Message(Some(Incoming::Encoded(call)));
+        if const { is_durable::<S>() } {
+            let (kept, waited) = timed(|waker| server.poll_keeper(waker)).await;
+            if let Some(call) = kept {
+                return Break::Message(Some(Incoming::Encoded(call)));
+            }
+            if let Some(waited) = waited {
+                turns.handle_full_queue(waited);
+            }
         }
 
         let is_moving = server.cx.lazy_work().waiting_to_move().is_some();
@@ -211,23 +216,19 @@ async fn handle_events<S: HasEvents<E>, O: ExitHook, E: Send, H: Handlers<S>>(
             server.cx.pending_work().note_own_message();
         }
         server.cx.announce(Callback::Event);
-        let mut waits_since = None;
-        let mut flow = {
+        let (mut flow, waited) = {
             let cx = &mut server.cx;
             let mut handler = pin!(H::place(|| S::handle_event(state, event, cx)));
-            poll_fn(|waker| {
-                if !explorer::is_paused(waker)
-                    && let Poll::Ready(flow) = handler.as_mut().poll(waker)
-                {
-                    return Poll::Ready(flow);
+            timed(|waker| {
+                if explorer::is_paused(waker) {
+                    return Poll::Pending;
                 }
-                waits_since.get_or_insert_with(Instant::now);
-                Poll::Pending
+                handler.as_mut().poll(waker)
             })
             .await
         };
-        if let Some(since) = waits_since {
-            turns.handle_slow_event(since.elapsed());
+        if let Some(waited) = waited {
+            turns.handle_slow_event(waited);
         }
         if const { is_durable::<S>() } {
             flow = match server.cx.save(state, flow) {
@@ -248,6 +249,21 @@ async fn handle_events<S: HasEvents<E>, O: ExitHook, E: Send, H: Handlers<S>>(
             server.cx.announce_end();
         }
     }
+}
+
+/// Like [`poll_fn`], and also returns the time since the first wait, if there was one.
+#[inline]
+fn timed<T>(
+    mut poll: impl FnMut(&mut task::Context<'_>) -> Poll<T>,
+) -> impl Future<Output = (T, Option<Duration>)> {
+    let mut waits_since = None;
+    poll_fn(move |waker| {
+        let Poll::Ready(value) = poll(waker) else {
+            waits_since.get_or_insert_with(Instant::now);
+            return Poll::Pending;
+        };
+        Poll::Ready((value, waits_since.as_ref().map(Instant::elapsed)))
+    })
 }
 
 #[inline]

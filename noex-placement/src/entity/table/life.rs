@@ -27,7 +27,7 @@ use super::{failing_keys, starting};
 use crate::clock::now;
 use crate::courier::{Held, Queue};
 use crate::named_children::NamedChildren;
-use crate::start_limits::FAILED_STARTS_MAX;
+use crate::start_limits::{FAILED_STARTS_MAX, RESTART_DELAY_MIN};
 
 /// Removes a process from its table, and passes on what it leaves behind.
 pub(crate) fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) {
@@ -82,7 +82,13 @@ pub(crate) fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) 
         {
             failures.extend_time();
         }
-        let mailbox = note_end(&mut slot, key, cause, has_progressed);
+        let mailbox = match note_end(&mut slot, key, cause, has_progressed) {
+            // Its events may have sent these messages, which would then restart it in a hot loop.
+            Mailbox::Passed if slot.is_open() && ending.has_failed_in_event() => {
+                Mailbox::Delayed(now() + RESTART_DELAY_MIN)
+            }
+            mailbox => mailbox,
+        };
         is_buffered = matches!(mailbox, Mailbox::CastsBuffered(_));
         let restarts = if mailbox != Mailbox::Passed {
             false

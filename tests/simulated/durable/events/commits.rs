@@ -3,7 +3,7 @@
 use noex::prelude::*;
 use noex::store::Store;
 use test_servers::lists::{millis, secs};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::feeds::{Kind, Stored, StoredClient, stored};
 use super::source;
@@ -30,6 +30,21 @@ async fn contract_c105_a_read_only_call_only_sees_stored_changes_of_the_wait() {
         assert!(stored(&net).await.waits >= waits);
     }
     assert!(stored(&net).await.waits > 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn calls_keep_up_beside_events_that_fill_the_commit_queue() {
+    let net = Kind::Stored.running().await;
+    net.set_store_write_time(millis(200));
+    source::with(|source| source.tasks = 1_024);
+    source::publish(100);
+    sleep(millis(300)).await;
+
+    let began = Instant::now();
+    let position = || net.run_on("c", Kind::Stored.position());
+    let positions = tokio::try_join!(position(), position(), position());
+    assert!(positions.is_ok(), "{positions:?}");
+    assert!(began.elapsed() < secs(1), "{:?}", began.elapsed());
 }
 
 #[tokio::test(start_paused = true)]

@@ -37,6 +37,31 @@ async fn contract_c105_handled_events_do_not_reset_the_backoff_of_a_child() {
     }
 }
 
+/// Returns how often the feed starts in 5 s, if each failure leaves casts in its mailbox.
+async fn starts_with_echo(kind: Kind) -> usize {
+    let _net = kind.running().await;
+    source::with(|source| source.has_echo = true);
+    publish_a_bad_record();
+    sleep(secs(5)).await;
+    source::starts()
+}
+
+#[tokio::test(start_paused = true)]
+async fn queued_messages_do_not_reset_the_backoff_after_a_bad_record() {
+    for child in Kind::CHILDREN {
+        let starts = starts_with_echo(child).await;
+        assert!((3..10).contains(&starts), "{child:?}: {starts} starts");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_casts_of_its_events_do_not_restart_an_entity_in_a_hot_loop() {
+    for entity in [Kind::Plain, Kind::Movable, Kind::Stored] {
+        let starts = starts_with_echo(entity).await;
+        assert!((3..=51).contains(&starts), "{entity:?}: {starts} starts");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_panic_in_the_wait_is_not_blamed_on_the_call_before_it() {
     let net = Kind::Stored.running().await;

@@ -37,7 +37,13 @@ macro_rules! feed {
                 self.reader.next().await
             }
 
-            async fn take(&mut self, number: u64) {
+            async fn take(&mut self, number: u64, cx: &mut Context<Self>) {
+                if source::with(|source| source.has_echo) {
+                    cx.this().nap().unwrap();
+                }
+                for _ in 0..source::with(|source| source.tasks) {
+                    cx.spawn(async {});
+                }
                 assert_eq!(number, self.position + 1);
                 self.position = number;
                 assert_ne!(Some(number), source::with(|source| source.bad));

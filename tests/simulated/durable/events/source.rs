@@ -15,6 +15,10 @@ pub(super) struct Source {
     /// Whether the wait for a record panics.
     pub(super) is_broken: bool,
     pub(super) handler_time: Duration,
+    /// Whether each handler casts to its own server.
+    pub(super) has_echo: bool,
+    /// The number of tasks that each handler starts.
+    pub(super) tasks: usize,
     /// When the source was opened.
     pub(super) opened: Vec<Instant>,
     /// The number of handlers that have run.
