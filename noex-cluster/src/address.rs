@@ -68,7 +68,8 @@ pub(crate) fn check_advertised(listener: &TcpListener, host: &str) {
         report!(
             warn, EventKind::BadSetting, %listen, %advertised,
             "the node does not listen at the address that it advertises: other nodes can only \
-             dial it through a proxy; correct `listen` or `advertise`, or set `behind_proxy`"
+             dial it through a proxy; correct `listen` or `advertise`, where an IPv6 address before a \
+             port needs brackets, or set `behind_proxy`"
         );
     }
 }
