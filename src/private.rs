@@ -29,7 +29,8 @@ pub const fn is_entity_message<T: EntityMessage>() {}
             `#[derive(serde::Serialize, serde::Deserialize)]`, and must be `Send`; an error can \
             be sent as a `String`",
     note = "instead of handing out a channel, such as a `watch::Receiver`, return the current \
-            value from a `#[connect]` handler, and send each change with `cx.push_all`"
+            value from a `#[connect]` handler, and send each change with `cx.push_all`; instead of \
+            taking a `oneshot::Sender`, return the answer from a `#[call]`"
 )]
 pub trait EntityMessage: Wire {}
 

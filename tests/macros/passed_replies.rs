@@ -39,11 +39,12 @@ impl Front {
 
     #[call]
     fn ask(&self, number: u64, reply: ReplyTo<u64>) {
-        if number == 0 {
-            ServerRef::<Worker>::from_pid(self.0).zero(reply).unwrap();
+        let is_passed = if number == 0 {
+            ServerRef::<Worker>::from_pid(self.0).zero(reply).is_ok()
         } else {
-            DoublingRef::from_pid(self.0).double(number, reply).unwrap();
-        }
+            DoublingRef::from_pid(self.0).double(number, reply).is_ok()
+        };
+        assert!(is_passed);
     }
 }
 

@@ -14,7 +14,9 @@ use tokio::time::sleep;
 
 use super::local_child::has_content;
 use super::table::{courier_of, kept_on};
-use crate::courier::{Answer, Contact, Control, Courier, Key, KeyMessage, Request, SLOTS, ask};
+use crate::courier::{
+    Answer, Contact, Control, Courier, Key, KeyMessage, Request, SLOTS, ask, is_out_of_time,
+};
 
 /// How soon a holder is checked again if it was not found to be running.
 const RECHECK_DELAY: Duration = Duration::from_millis(200);
@@ -128,7 +130,7 @@ impl Kept {
             .filter(|parcel| has_content(parcel))
             .count();
         report_dropped(node, count);
-        if count > 0 && self.is_cut_short.load(Ordering::Relaxed) {
+        if count > 0 && (self.is_cut_short.load(Ordering::Relaxed) || is_out_of_time(node)) {
             node.count_overdue_kills(1);
         }
     }

@@ -56,6 +56,13 @@ impl Closing {
     }
 }
 
+/// Returns `true` if the stop of `node` has no time left for passing on states and casts. Dropping
+/// them then makes the stop a failure, unlike on a last node, which has nobody to pass them to.
+pub(crate) fn is_out_of_time(node: &LocalNode) -> bool {
+    let limit = node.stop_time(StopMark::Tables);
+    limit.is_some_and(|limit| limit.into_std() <= now())
+}
+
 impl Courier {
     /// Returns the node that takes what has no holder, if this one stops and has found such a node.
     pub(crate) fn caretaker(&self, node: &LocalNode) -> Option<Creation> {
@@ -144,6 +151,7 @@ impl Courier {
                 casts,
                 "casts dropped: no node took them before this node stopped"
             );
+            node.count_overdue_kills(usize::from(is_out_of_time(node)));
         }
         for held in left {
             held.mail.fail(node, &self.expiry_error());

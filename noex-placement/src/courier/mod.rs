@@ -60,6 +60,7 @@ mod problems;
 
 pub(crate) use asking::ask;
 pub(crate) use channel::{CONTROL_SIZE_MAX, Contact};
+pub(crate) use closing::is_out_of_time;
 pub(crate) use control::{Answer, Carried, Control, Key, KeyMessage, Leave, Request, Way};
 pub(crate) use held::Held;
 pub(crate) use problems::Problem;

@@ -26,7 +26,7 @@ fn dials(world: &World) -> Vec<usize> {
 /// Kills the node on a host, and starts one with another name and without seeds in its place.
 fn replace_by_stranger(world: &mut World, host: usize) {
     let former = world.peer(host).id.clone();
-    let id = NodeId::new("stranger", former.host(), former.port()).unwrap();
+    let id = NodeId::new("stranger", former.host(), former.port()).expect("a valid ID");
     world.kill(host);
     world.start_as(id, host, &[]);
 }

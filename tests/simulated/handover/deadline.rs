@@ -55,6 +55,17 @@ fn contract_c101_the_last_host_handles_the_queued_work() {
 }
 
 #[test]
+fn a_stop_fails_if_its_deadline_comes_before_a_state_has_moved() {
+    for_kinds(&[Kind::Movable], async |kind| {
+        let cluster = only_hosts(kind, &["a", "b"]).await;
+        queue(&cluster, 1, ADD).await;
+        cluster.net.set_detection_time(secs(120));
+        cluster.net.freeze("b", secs(60));
+        assert!(stop(&cluster, "a", StopBudget::DIRECT).await > 0);
+    });
+}
+
+#[test]
 fn contract_c101_hosts_that_stop_together_handle_the_queued_work() {
     for delay in [0, 3, 120].map(millis) {
         for_kinds(&ALL_KINDS, async |kind| {

@@ -11,7 +11,7 @@ use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, report};
 use tokio::time::sleep;
 
 use crate::clock::now;
-use crate::courier::{Held, Key, Left, Request, SLOTS};
+use crate::courier::{Held, Key, Left, Request, SLOTS, is_out_of_time};
 use crate::entity::table::phase::Input;
 use crate::entity::table::{Away, Entities, Keys, Slot, Step, WaitingKey};
 
@@ -225,6 +225,9 @@ pub(super) fn abandon(table: &Keys, node: &LocalNode) -> Vec<Held> {
             count,
             "states dropped: no node that stays has taken them"
         );
+        if is_out_of_time(node) {
+            node.count_overdue_kills(count);
+        }
     }
 
     if table.common.running() == 0 {
