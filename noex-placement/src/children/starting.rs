@@ -8,9 +8,9 @@ use std::time::Duration;
 use noex_core::log::Escaped;
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, report, task};
 use noex_durable::Claim;
-use noex_gen_server::StartError;
 use noex_gen_server::ending::Seat;
 use noex_gen_server::task::Task;
+use noex_gen_server::{StartError, placed_types};
 use noex_registry::{Item, NameKeeper};
 use noex_supervisor::parts::{FailedStart, PlacedSpec, Root, Subtree, TakenName, watch_start};
 use tokio::sync::oneshot;
@@ -70,6 +70,9 @@ impl Children {
         let Some(spec) = self.make_spec(item) else {
             return;
         };
+        if let Some(server) = spec.type_name() {
+            placed_types::add(&self.node, server);
+        }
         self.inputs.push_back(plan::Input::Pinned {
             item: Arc::clone(item),
             is_pinned: self.is_pinned(&spec),

@@ -109,6 +109,38 @@ async fn a_call_to_the_former_local_name_of_an_entity_names_the_fix() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_call_to_the_former_local_name_of_a_dynamic_child_names_the_fix() {
+    let net = cluster(1).await;
+    net.node("a").local().keep_events();
+    let feed = |id: &str, (): ()| ChildSpec::new(id, || Feed::start(()));
+    let feeds = DistributedSupervisor::dynamic("feeds", feed);
+    net.run_on("a", feeds.start()).await.unwrap();
+    sleep(secs(30)).await;
+    let call = async {
+        let feeds = DynamicChildren::<()>::of("feeds");
+        feeds.start_child("acme", ()).await.unwrap();
+        Feed::at("acme").position().await
+    };
+    assert_eq!(net.run_on("a", call).await, Err(CallError::NoProcess));
+    let events = net.node("a").local().events();
+    let names_the_fix = |text: &str| text.contains("`Global") && text.contains("Feed");
+    assert!(events.iter().any(|event| names_the_fix(&event.text)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_missing_supervisor_is_not_logged_because_another_one_is_distributed() {
+    let net = cluster(1).await;
+    net.node("a").local().keep_events();
+    let tree = ChildSpec::supervisor("tree", || Supervisor::builder().start());
+    let trees = DistributedSupervisor::builder("trees").child(tree);
+    net.run_on("a", trees.start()).await.unwrap();
+    let stop = async { Supervisor::at("absent").stop().await };
+    assert_eq!(net.run_on("a", stop).await, Err(CallError::NoProcess));
+    let mut events = net.node("a").local().events().into_iter();
+    assert!(events.all(|event| event.kind != EventKind::ProgrammingError));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_missing_name_of_a_type_that_stays_on_its_node_is_not_logged() {
     let net = cluster(1).await;
     net.node("a").local().keep_events();

@@ -21,6 +21,7 @@ mod init_errors;
 mod log_lines;
 mod mistakes;
 mod half_migrated;
+mod passed_replies;
 mod deadlocks;
 mod stopping;
 mod tasks;
