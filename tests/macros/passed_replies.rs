@@ -1,4 +1,4 @@
-//! A cast that passes on the reply handle of a call.
+//! A cast that passes on the reply handle of a call, and `has_ended` of a protocol's reference.
 
 use noex::prelude::*;
 
@@ -91,4 +91,32 @@ async fn a_protocol_reference_tells_whether_its_server_has_ended() {
         !b.within(async { DoublingRef::at("worker").has_ended() })
             .await
     );
+}
+
+#[noex::protocol]
+trait Timed {
+    #[call]
+    fn has_ended(&self) -> bool;
+}
+
+struct Auction;
+
+#[noex::server(implements(Timed))]
+impl Auction {
+    const fn init() -> Self {
+        Self
+    }
+
+    #[call]
+    const fn has_ended(&self) -> bool {
+        true
+    }
+}
+
+#[tokio::test]
+async fn a_message_can_have_the_name_has_ended() {
+    let _node = alone().await;
+    let auction = Auction::start(()).await.unwrap();
+    assert_eq!(auction.has_ended().await, Ok(true));
+    assert_eq!(TimedRef::from(&auction).has_ended().await, Ok(true));
 }

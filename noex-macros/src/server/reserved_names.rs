@@ -124,6 +124,8 @@ mod tests {
         let mut names = sorted(methods);
         // `clone` is a method of the trait `Clone`, which is always in scope.
         names.insert("clone".to_owned());
+        // Only `ProtocolRef` has it, and a protocol's reference prefers a message with that name.
+        assert!(names.remove("has_ended"));
         assert_eq!(names, ADDRESS_METHODS.map(str::to_owned).into());
     }
 
