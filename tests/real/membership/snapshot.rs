@@ -112,6 +112,7 @@ async fn contract_c45_a_disconnected_member_stays_away_until_it_is_reconnected()
     let b = &mesh.others[0];
     let pid = node.registry().whereis("probe-b").unwrap();
 
+    b.wait_up(node.id());
     cluster.disconnect(&b.id);
     let reason = down(&mut mesh.events, &b.id).await;
     assert_eq!(reason, NodeDownReason::GracefulShutdown);
