@@ -81,7 +81,7 @@ fn restore_state<S: GenServer>(state: Box<dyn Any>) -> Box<S> {
     }
 }
 
-/// The [`NewServer`] whose loop will wait for the events `E`.
+/// A [`NewServer`] before its message loop starts. `E` selects the events of that loop.
 pub(crate) struct BeforeLoop<S: GenServer, O: ExitHook, E> {
     pub(super) server: ServerLoop<S, O>,
     events: PhantomData<fn(E)>,

@@ -55,7 +55,7 @@ pub struct TaskStream<I, F, W: Future> {
     concurrency_max: NonZeroUsize,
     ordered: bool,
     linked: bool,
-    /// The tasks whose results have not been returned, by the numbers of their items.
+    /// The tasks with pending results, keyed by the index of their input item.
     running: SortedMap<usize, TaskRef<W::Output>>,
     /// The number of tasks that were started.
     started: usize,

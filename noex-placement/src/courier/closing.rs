@@ -56,8 +56,8 @@ impl Closing {
     }
 }
 
-/// Returns `true` if the stop of `node` has no time left for passing on states and casts. Dropping
-/// them then makes the stop a failure, unlike on a last node, which has nobody to pass them to.
+/// Returns `true` if the deadline for passing states and casts to other nodes has passed. If any are
+/// dropped after that deadline, the stop counts as failed.
 pub(crate) fn is_out_of_time(node: &LocalNode) -> bool {
     let limit = node.stop_time(StopMark::Tables);
     limit.is_some_and(|limit| limit.into_std() <= now())

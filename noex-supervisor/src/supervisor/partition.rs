@@ -225,7 +225,7 @@ impl PartitionSupervisor {
 
     /// Returns the next of the least busy partitions, or the first one if none takes messages.
     fn least_busy(&self, node: &LocalNode, turn: Turn) -> &Arc<str> {
-        // A worker keeps the turn, because a program can build this value anew for each message.
+        // The round-robin counter is stored in a worker, because `self` may only last for one message.
         let Some(keeper) = self.partitions.iter().find_map(|name| node.whereis(name)) else {
             return &self.partitions[0];
         };

@@ -143,7 +143,7 @@ fn between_b_and_c(action: &str) -> Vec<String> {
     [(B, C), (C, B)].map(rule).to_vec()
 }
 
-/// Starts nodes whose firewalls apply `action` to the packets between `b` and `c`.
+/// Starts the nodes, with the firewall rule `action` for all packets between `b` and `c`.
 fn behind_firewalls(action: &str) -> Site {
     let network = Network::create(3);
     for host in [B, C] {

@@ -1,4 +1,4 @@
-//! Programs that were written for one node, and whose servers can run on any node.
+//! The errors and log lines of a program that is only partly migrated from one node to a cluster.
 
 use noex::gen_server::NodeLocal;
 use noex::prelude::*;

@@ -18,8 +18,8 @@
 //!    last twice as long as it takes to notice a stall.
 //! 5. **A failing path is dialled again even if no signal waits.** Otherwise the path to a member
 //!    that is not a neighbour would only be checked by the next call.
-//! 6. **After a pause of this node, failed dials are counted anew**, because the pause says nothing
-//!    about the path.
+//! 6. **If this node was paused, it restarts its count of failed dials.** Otherwise, the length of
+//!    the pause would count as an outage of the path.
 
 mod path_fault;
 mod trouble;

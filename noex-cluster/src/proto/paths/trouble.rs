@@ -178,8 +178,8 @@ impl Trouble {
 
     /// Whether a path without a session should be dialled, to find out whether it works.
     pub(super) fn is_dial_due(&self, rules: &Rules, now: Instant) -> bool {
-        // Membership dials a neighbour within its longest back-off, so that this adds no dials to a
-        // neighbour whose path is broken.
+        // Membership already redials an unreachable neighbour within its longest backoff. Waiting
+        // longer than that avoids extra dials.
         let pause = match self.fault {
             Some(_) => rules.detection_time() + rules.backoff.max,
             None => rules.detection_time(),

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 pub(super) struct Source {
     /// The records from 1 to this number exist.
     pub(super) last: watch::Sender<u64>,
-    /// The record whose handler panics.
+    /// The handler panics when it gets the record with this number.
     pub(super) bad: Option<u64>,
     /// Whether the wait for a record panics.
     pub(super) is_broken: bool,
