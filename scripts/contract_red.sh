@@ -331,6 +331,7 @@ build() (
     while IFS=$'\t' read -r folder kind name program; do
         [[ $folder -ef $tree ]] && folder=noex
         [[ $folder -ef $tree/tests ]] && folder=noex-tests
+        [[ $folder -ef $tree/tests/sim ]] && folder=noex-sim
         [[ $kind == lib ]] && name=lib
         ln -sf "$program" "$programs/${folder##*/}.$name"
     done < <(sed -En "s#$artifact#\1\t\2\t\3\t\4#p" "$log/artifacts")
@@ -365,6 +366,7 @@ run() (
     case $package in
         noex) ;;
         noex-tests) cd tests ;;
+        noex-sim) cd tests/sim ;;
         *) cd "$package" ;;
     esac || exit 1
     CARGO_MANIFEST_DIR=$PWD timeout --kill-after=10 "$limit" \

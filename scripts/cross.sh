@@ -139,7 +139,7 @@ run_arm() {
 build_speed() {
     prepare "$musl"
     mkdir -p "$speed"
-    cp -a peers/{noex-peer,harness,savina,Cargo.lock} "$speed"
+    cp -a benches/{noex-peer,harness,savina,Cargo.lock} "$speed"
     printf '[workspace]\nresolver = "2"\nmembers = ["noex-peer"]\n' >"$speed/Cargo.toml"
     sed -i "s|\"../..\"|\"$PWD\"|; /^\[dependencies\]/a mimalloc = { version = \"0.1\", optional = true }" \
         "$speed/noex-peer/Cargo.toml"
@@ -164,7 +164,7 @@ build_peer() {
     cp "$built/$2"/release/noex-peer{,-remote} "$speed/$1"
 }
 
-# Prints the medians of five rounds. peers/run explains the figures.
+# Prints the medians of five rounds. benches/run explains the figures.
 run_speed() {
     local run name
     for _ in {1..5}; do

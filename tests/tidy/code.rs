@@ -98,7 +98,7 @@ fn every_crate_takes_the_lints_of_the_workspace() {
     for (path, text) in &Files::read().0 {
         let is_other_workspace = [
             "fuzz/",
-            "peers/",
+            "benches/",
             "tests/programs/actix-web/",
             "tests/programs/sqlx/",
         ]

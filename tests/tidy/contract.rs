@@ -43,6 +43,7 @@ fn is_test(files: &Files, test: &str) -> bool {
         ("noex-tests", "macros" | "real" | "tidy") => format!("tests/{target}/"),
         ("noex-tests", "systems") => "tests/real/examples/systems.rs".to_owned(),
         ("noex-tests", _) => format!("tests/simulated/{target}/"),
+        ("noex-sim", _) => format!("tests/sim/tests/{target}"),
         (_, "lib") => format!("{package}/src/"),
         _ => format!("{package}/tests/{target}"),
     };

@@ -294,7 +294,7 @@ fn no_page_of_the_guide_links_to_a_design_page() {
 fn variables(files: &Files) -> BTreeSet<String> {
     let sources = files.rust().filter(|(path, _)| {
         let is_crate = path.starts_with("noex-") && path.contains("/src/");
-        let is_for_tests = path.contains("tests") || path.starts_with("noex-testkit/");
+        let is_for_tests = path.contains("tests");
         (is_crate || path.starts_with("src/")) && !is_for_tests
     });
     sources

@@ -31,7 +31,7 @@ fn each_file_in_tests_has_a_home_and_a_subject() {
             continue;
         };
         match Vec::from_iter(inner.split('/'))[..] {
-            ["macros" | "tidy", _, ..] | ["real", "main.rs"] | ["real", _, _, ..] => {}
+            ["macros" | "sim" | "tidy", _, ..] | ["real", "main.rs"] | ["real", _, _, ..] => {}
             ["simulated", subject, _, ..] => {
                 let target = format!("path = \"simulated/{subject}/main.rs\"");
                 assert!(manifest.contains(&target), "{path}: no target has it");
@@ -84,7 +84,7 @@ fn tests_include_only_the_files_of_examples_and_of_the_node_of_releases() {
             let included = included.trim_start_matches("../");
             assert!(
                 included.starts_with("examples/") || included.starts_with("releases/node/"),
-                "{path}: move the included file to noex-testkit or tests/support"
+                "{path}: move the included file to tests/support"
             );
         }
     }

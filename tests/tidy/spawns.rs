@@ -33,8 +33,6 @@ const BLOCKING: &[&str] = &[
 fn is_checked(path: &str) -> bool {
     let exempt = [
         "noex-cli/",
-        "noex-sim/",
-        "noex-testkit/",
         "/testing/",
         "/paused_clock.rs",
         "noex-core/src/task.rs",

@@ -1,4 +1,4 @@
-//! Tests that feed single inputs to one machine. `noex-sim/tests/it` tests clusters.
+//! Tests that feed single inputs to one machine. `tests/sim` tests clusters.
 
 use std::collections::BTreeSet;
 use std::iter;
