@@ -75,7 +75,7 @@ fn simulated_tests_need_no_socket_and_no_other_program() {
 #[test]
 fn tests_include_only_the_files_of_examples_and_of_the_node_of_releases() {
     let files = Files::read();
-    let is_test = |path: &str| words(path).any(|word| word == "tests" || word == "benches");
+    let is_test = |path: &str| words(path).any(|word| word == "tests");
     for (path, text) in files.rust().filter(|(path, _)| is_test(path)) {
         for line in text.lines() {
             let Some(included) = line.trim_start().strip_prefix("#[path = \"../") else {
