@@ -41,7 +41,8 @@ impl fmt::Debug for ApplicationError {
 ///
 /// You can also pass a [`SupervisorBuilder`](crate::supervisor::SupervisorBuilder) as the
 /// application. To run a server with a `Global` name, put a `DistributedSupervisor` under the root
-/// supervisor, as shown in [the guide to singletons](crate::guide::singleton).
+/// supervisor, as shown in
+/// [the guide to singletons](crate::guide::distributed_supervision#run-a-singleton).
 ///
 /// After a signal, this function returns while the application is still running.
 /// [`Node::stop`](crate::Node::stop) then stops the application:

@@ -82,9 +82,6 @@ mod distributed_supervision {}
 #[doc = include_str!("../docs/guide/children-at-run-time.md")]
 mod children_at_run_time {}
 
-#[doc = include_str!("../docs/guide/nested-workers.md")]
-mod nested_workers {}
-
 #[doc = include_str!("../docs/guide/trees-across-nodes.md")]
 mod trees_across_nodes {}
 
@@ -148,9 +145,6 @@ mod erasing_a_person {}
 #[doc = include_str!("../docs/guide/shutdown.md")]
 mod shutdown {}
 
-#[doc = include_str!("../docs/guide/looking-inside.md")]
-mod looking_inside {}
-
 #[doc = include_str!("../docs/guide/traces.md")]
 mod traces {}
 
@@ -170,6 +164,7 @@ macro_rules! program {
 mod programs {
     program!(cheat_sheet, "/tests/programs/guide/cheat_sheet.rs");
     program!(durable, "/tests/programs/guide/durable.rs");
+    program!(durable_child, "/tests/programs/guide/durable_child.rs");
     program!(jobs, "/tests/programs/guide/jobs.rs");
     program!(library, "/tests/programs/guide/library.rs");
     program!(other_threads, "/tests/programs/guide/other_threads.rs");

@@ -1,4 +1,4 @@
-//! The program of `docs/guide/looking-inside.md` that sets up its own logging.
+//! The program of `docs/guide/traces.md` that sets up its own logging.
 
 use noex::prelude::*;
 use tracing::Level;

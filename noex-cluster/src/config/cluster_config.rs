@@ -205,6 +205,20 @@ impl ClusterConfig {
     /// 5. The local address that this machine uses to connect to the database in `NOEX_STORE`.
     /// 6. On Linux, the machine's IPv4 address, if the machine is on only one IPv4 network.
     /// 7. `127.0.0.1`, with a warning in the log.
+    ///
+    /// The node chooses its address once, at startup. On a machine with several networks, the seeds
+    /// decide which network it is in, so give even the first node a seed. That can be the node's
+    /// own address, but not a virtual IP, such as a keepalived `/32` or an address on `kube-ipvs0`.
+    /// Loopback seeds don't count, and among several routes to the seeds, the default route is
+    /// preferred.
+    ///
+    /// If the seeds are DNS names, the node waits for DNS for half of the join timeout, but at
+    /// least 1 s and at most 10 s. If no seed has resolved by then, it uses the default route, with
+    /// a warning if it is a Linux node with several networks. A Linux node with one network and a
+    /// default route doesn't wait.
+    ///
+    /// Only the main routing table is searched for networks. If the cluster runs over a VPN with
+    /// its own routing table, use IP addresses as seeds, or set the advertised address.
     #[must_use]
     pub fn advertise(mut self, address: impl Into<String>) -> Self {
         self.advertise = Some(address.into());
@@ -284,6 +298,12 @@ impl ClusterConfig {
     /// Reads the secrets from a file that contains one secret per line. The current secret comes
     /// first, followed by any older secrets. Blank lines and lines that begin with `#` are ignored.
     ///
+    /// The file can have up to eight secrets. Each needs at least 16 bytes, unless the node only
+    /// listens on loopback. Spaces and quotes around a secret are ignored, so put a secret that
+    /// begins with `#` in quotes. A secret that looks like a comment or a header is refused, such
+    /// as `// managed by Puppet`, `[production]` or `-----BEGIN PRIVATE KEY-----`. Any other line
+    /// is a secret.
+    ///
     /// While the node is in its cluster, the file is read again every 2 s, and changes take effect
     /// as if you had called [`Cluster::set_secrets`](crate::Cluster::set_secrets). If the file
     /// can't be used, the node keeps its existing secrets and logs the reason.
@@ -322,9 +342,9 @@ impl ClusterConfig {
     /// declared down only after it has been silent for the [detection time](Self::miss_threshold),
     /// or when it restarts. Real crashes therefore take longer to detect.
     ///
-    /// The proxy must not close idle connections. Each pair of connected nodes uses two
-    /// connections, and only one of those connections carries heartbeats. If the proxy closes the
-    /// idle connection, the nodes stay up and reconnect, but their links and monitors break.
+    /// If the proxy closes a connection, the nodes stay up and reconnect, but their links and
+    /// monitors break. Nodes write to each connection once per heartbeat interval, so a longer idle
+    /// timeout in the proxy does no harm.
     ///
     /// # Examples
     /// See [`ClusterConfig`].
@@ -468,6 +488,36 @@ impl ClusterConfig {
     /// The budget is split equally among the nodes that have an open connection to this node, but
     /// each of them gets between 24 and 256 MiB. Once a sending node has used up its part of the
     /// budget, its calls wait, and its casts fail with [`Full`](noex_core::CallError::Full).
+    ///
+    /// A peer's part covers one message of the maximum size, and two flow control windows: one for
+    /// messages of up to 64 KiB, and one for larger ones. A server's `mailbox_capacity` also
+    /// applies separately to each peer and each window. The peer has to learn that capacity first,
+    /// so its first burst is only limited by the default capacity and the window.
+    ///
+    /// The unhandled messages of a peer that has disconnected keep counting against the budget. A
+    /// new peer gets 24 MiB even if the budget is used up.
+    ///
+    /// # Memory beyond the budget
+    /// For each peer, a node can also use:
+    ///
+    /// - the size of the peer's windows, for outgoing messages;
+    /// - three times `send_queue_size_max`, for outgoing replies and other signals;
+    /// - 48 MiB plus one message, for partly received messages.
+    ///
+    /// # Stalled servers
+    /// The backlog of a server that has stopped handling its messages can take half of a window,
+    /// the next one half of the rest, and so on. Servers that stall together get smaller backlogs:
+    /// a window tolerates at least `window ÷ (4 × burst)` of them, where `burst` is what a healthy
+    /// server must still be able to receive, in bytes, plus 128 for each message.
+    ///
+    /// The table shows how many servers can stall and still leave room for one burst at a time.
+    /// "65 / 8" means 65 servers that stall together, or 8 that stall one after another.
+    ///
+    /// | part of the budget | window | one message of 1 kB | one of 60 kB | 10 of 10 kB | 100 of 10 kB |
+    /// |---|---|---|---|---|---|
+    /// | 24 MiB | 4 MiB | 3,700 / 280 | 65 / 8 | 12 / 3 | 1 / 1 |
+    /// | 48 MiB | 16 MiB | 14,000 / 1,000 | 270 / 31 | 49 / 4 | 4 / 2 |
+    /// | 256 MiB | 120 MiB | 110,000 / 7,000 | 2,000 / 170 | 1,100 / 32 | 35 / 4 |
     ///
     /// # Examples
     /// See [`ClusterConfig`].

@@ -1,7 +1,7 @@
 //! Pure: `StopBudget`, the time limits of a node that stops.
 //!
 //! A stop has one deadline. Each `StopMark` lies a fixed time before it, so that slow work leaves
-//! time for what follows. The tests check the promises of `docs/guide/shutdown-in-detail.md`.
+//! time for what follows. The tests check the promises of `docs/guide/shutdown.md`.
 
 use std::time::Duration;
 

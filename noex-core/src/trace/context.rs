@@ -18,6 +18,23 @@ const UNCOUNTED_SIZE_MAX: usize = 128;
 /// the context with them, even to other nodes. All of a request's log lines therefore have the same
 /// `trace_id` and `baggage` fields.
 ///
+/// # Limits
+/// | header | limit | what is dropped |
+/// |---|---|---|
+/// | `baggage` | 64 members, 8,192 bytes after percent-encoding | members that are invalid or don't fit |
+/// | `tracestate` | 32 members | the whole header, if it has more, an invalid one, or no valid `traceparent` |
+/// | `tracestate` | 512 bytes | members from the end, those over 128 bytes first |
+///
+/// An invalid header never fails a request, and a request with two `traceparent` headers starts a
+/// new trace. Of the trace flags, only `sampled` and `random-trace-id` are passed on. Baggage is
+/// logged percent-encoded.
+///
+/// Queued messages can hold 16 MiB of baggage in each of these places: on the way to one node, on
+/// the way from one node (where consecutive identical baggage counts once), and in the moving
+/// mailboxes of one entity type or child. Beyond that, a message keeps its `traceparent`, but loses
+/// its baggage and `tracestate`, unless these total at most 128 bytes. For messages that wait for
+/// an entity's host, baggage counts toward the size of the buffer.
+///
 /// # Examples
 /// ```
 /// use noex::observe::TraceContext;

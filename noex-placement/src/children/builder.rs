@@ -187,6 +187,9 @@ impl DistributedSupervisorBuilder {
     /// After a failing child has moved away, its previous node remembers the child's failure count
     /// and backoff for ten minutes. During that time, rebalancing does not move any children to
     /// that node.
+    ///
+    /// A store outage doesn't count as a failure. Calls that reach a failing `init` return its
+    /// error. On a node without this option, the child keeps restarting instead of moving on.
     pub const fn move_after(mut self, failures: u32) -> Self {
         self.move_after = Some(failures);
         self
@@ -203,7 +206,9 @@ impl DistributedSupervisorBuilder {
     /// - Durable servers still pause, whether they are children or workers of a child.
     /// - A child still needs the store to start, restart or move, and a dynamic supervisor still
     ///   keeps its list there.
-    /// - A child still exits, and starts again, if its node finds that it has lost its lease.
+    /// - A child still exits, and starts again, if its node finds that it has lost its lease. That
+    ///   happens if the node reconnects to the database more than 3 s after another node, or if the
+    ///   database loses commits in a failover.
     ///
     /// The option applies to the children on this node. It has no effect without PostgreSQL.
     pub const fn keep_running_in_store_outages(mut self) -> Self {
@@ -241,7 +246,10 @@ impl DistributedSupervisorBuilder {
     ///   `Node::set_share`). After such an error, the child may have run.
     /// - During a network partition, nodes that can't reach the child remove it instead of starting
     ///   it again. Without a store, the child keeps running, and is listed again when the partition
-    ///   heals. It is stopped then if either side has terminated it or reused its ID.
+    ///   heals. It is stopped then if either side has terminated it or reused its ID, or if a node
+    ///   can't tell, because its list was full or it had delayed the child. On the other side,
+    ///   `terminate_child` takes effect but returns `NotFound`. A new child with the reused ID is
+    ///   stopped too, unless it wins the conflict over the name, as it does on the larger side.
     /// - A node that doesn't have this option set starts the child again. Only rely on the option
     ///   once it is set on every node that runs the supervisor.
     ///

@@ -16,7 +16,33 @@ const AUTO_PERCENT: usize = 80;
 /// A soft limit on the memory used by a node's OS process.
 ///
 /// When memory usage is close to this limit, the node must stop an idle durable entity before it
-/// starts another one. The default, [`AUTO`](Self::AUTO), never makes an entity wait. See `Node::set_memory_limit`.
+/// starts another one. The default, [`AUTO`](Self::AUTO), never makes an entity wait. See
+/// `Node::set_memory_limit`.
+///
+/// Swapped memory counts, but memory-mapped files don't. A container's limit is read from
+/// `memory.max` and `memory.high` of cgroup v2, or from cgroup v1, and a percentage follows it if
+/// the container is resized. The metric `noex_memory_limit_bytes` has the resulting size.
+///
+/// # Near a strict limit
+/// From about 85 % of the limit, the node stops one idle durable entity for each one that it
+/// starts, and more if memory usage still grows. Resident memory usually doesn't shrink, because
+/// the allocator keeps freed memory. Even if something else fills the memory, the node lets a few
+/// entities run at a time.
+///
+/// An entity's size is only known once it is loaded, so the node limits how many it loads
+/// concurrently. A burst of new keys can therefore wait even when plenty of memory is free.
+/// Entities that the node takes over from another node wait for room too. Timers, alarms and
+/// durable messages are delayed meanwhile, which doesn't count as a failed attempt.
+///
+/// # Entities with plain timers, tasks or streams
+/// These entities are spared in a short memory peak, and don't count toward the few that may always
+/// run. They are only stopped in these cases:
+///
+/// - The node has been above its limit for 3 s, and they leave no room for an entity that has to
+///   start.
+/// - The node has been above its limit for 10 s, and its memory usage is still growing.
+/// - The node uses 95 % of the container's memory. The first two rules then apply without their
+///   delays.
 ///
 /// # Examples
 /// ```
@@ -58,8 +84,9 @@ noex_core::exit_reason_from!(MemoryLimitError);
 impl MemoryLimit {
     /// The default. In a container with a memory limit, the node stops idle durable entities before
     /// their idle timeout to stay below 80 % of it. It only stops entities that have had no
-    /// message for 10 s, and have no client, plain timer, task, stream, group, monitor or link. It
-    /// delays no start, and refuses no call.
+    /// message for 10 s, and have no client, waiting caller, plain timer, task, stream, group,
+    /// monitor or link. It spares entities without an idle timeout, delays no start, and refuses no
+    /// call.
     pub const AUTO: Self = Self(Amount::Auto);
 
     /// No limit.

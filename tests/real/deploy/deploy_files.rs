@@ -236,7 +236,7 @@ fn constant(file: &str, name: &str) -> usize {
     numbers.reduce(|value, shift| value << shift).unwrap()
 }
 
-/// Returns what the queues of a node may hold, by the rules in `docs/guide/cluster-in-detail.md`.
+/// Returns what the queues of a node may hold, by the rules of `ClusterConfig::memory_budget`.
 fn queued_max(variables: &Pairs, peers: usize) -> usize {
     // The default depends on the machine that runs the test.
     assert!(variables.contains_key("NOEX_MEMORY_BUDGET"));

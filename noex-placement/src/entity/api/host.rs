@@ -97,6 +97,16 @@ impl<E: Entity> Host<E> {
     /// has not been used recently.
     ///
     /// Entities that move to this node or restart are always accepted, even at the limit.
+    ///
+    /// # Entities that hang
+    /// An entity can't be stopped while its handler hangs. So 10 % of the limit is reserved for
+    /// entities that calls start, unless the limit is 1 or 2. While hung entities use less than the
+    /// other 90 %, the timers and alarms of other entities fire at most about 10 s late. After
+    /// that, the node logs a warning, and starts no more entities for timers and alarms. The timers
+    /// of running entities still fire.
+    ///
+    /// If the limit is above 10 and hung timer handlers fill the node, entities with due alarms can
+    /// still use 5 % of the limit, and vice versa.
     pub const fn limit(mut self, entities: usize) -> Self {
         self.limit = entities;
         self
