@@ -13,6 +13,17 @@ use noex_placement::entity::{Entity, EntityRef};
 /// `to.cast_wait(message)`. That future waits up to 5 s unless you set a `.timeout(…)`. See
 /// [`GenServer::cast_wait`] for delivery guarantees and errors.
 ///
+/// # The order of waiting senders
+/// The calls and waiting casts of one node get room in the order in which they began to wait. While
+/// any of them waits, the mailbox also reserves its last free place, so a flood of ordinary casts
+/// can't starve them. The order has these exceptions:
+///
+/// - If a sender does not take its turn within about 20 ms, for example because its future is not
+///   polled, all waiting senders compete once for the next places. So do those that wait while the
+///   server restarts with a kept mailbox.
+/// - A cast that waits in the handler of a durable server has no turn. It looks for room every
+///   5 ms.
+///
 /// # Examples
 /// ```
 /// use std::time::Duration;

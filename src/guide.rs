@@ -31,35 +31,20 @@ mod cluster {}
 #[doc = include_str!("../docs/guide/testing-in-depth.md")]
 mod testing {}
 
-#[doc = include_str!("../docs/guide/testing-supervision.md")]
-mod testing_supervision {}
-
 #[doc = include_str!("../docs/guide/in-production.md")]
 mod in_production {}
 
-#[doc = include_str!("../docs/guide/own-events.md")]
-mod own_events {}
+#[doc = include_str!("../docs/guide/slow-work.md")]
+mod slow_work {}
 
-#[doc = include_str!("../docs/guide/sockets.md")]
-mod sockets {}
-
-#[doc = include_str!("../docs/guide/owned-children.md")]
-mod owned_children {}
-
-#[doc = include_str!("../docs/guide/overload.md")]
-mod overload {}
-
-#[doc = include_str!("../docs/guide/blocking-work.md")]
-mod blocking_work {}
+#[doc = include_str!("../docs/guide/backpressure.md")]
+mod backpressure {}
 
 #[doc = include_str!("../docs/guide/shared-protocols.md")]
 mod shared_protocols {}
 
 #[doc = include_str!("../docs/guide/gen-server.md")]
 mod gen_server {}
-
-#[doc = include_str!("../docs/guide/local-messages.md")]
-mod local_messages {}
 
 #[doc = include_str!("../docs/guide/compile-errors.md")]
 mod compile_errors {}
@@ -70,12 +55,6 @@ mod forming_a_cluster {}
 #[doc = include_str!("../docs/guide/supervision.md")]
 mod supervision {}
 
-#[doc = include_str!("../docs/guide/dynamic-children.md")]
-mod dynamic_children {}
-
-#[doc = include_str!("../docs/guide/across-nodes.md")]
-mod across_nodes {}
-
 #[doc = include_str!("../docs/guide/distributed-supervision.md")]
 mod distributed_supervision {}
 
@@ -85,20 +64,11 @@ mod children_at_run_time {}
 #[doc = include_str!("../docs/guide/trees-across-nodes.md")]
 mod trees_across_nodes {}
 
-#[doc = include_str!("../docs/guide/streams.md")]
-mod streams {}
-
 #[doc = include_str!("../docs/guide/connections.md")]
 mod connections {}
 
 #[doc = include_str!("../docs/guide/publishing.md")]
 mod publishing {}
-
-#[doc = include_str!("../docs/guide/presence.md")]
-mod presence {}
-
-#[doc = include_str!("../docs/guide/websockets.md")]
-mod websockets {}
 
 #[doc = include_str!("../docs/guide/cron.md")]
 mod cron {}
@@ -162,19 +132,40 @@ macro_rules! program {
 }
 
 mod programs {
+    program!(across_nodes, "/tests/programs/guide/across_nodes.rs");
+    program!(attached_stream, "/tests/programs/guide/attached_stream.rs");
+    program!(cached_price, "/tests/programs/guide/cached_price.rs");
     program!(cheat_sheet, "/tests/programs/guide/cheat_sheet.rs");
+    program!(closed_channel, "/tests/programs/guide/closed_channel.rs");
+    program!(continuation, "/tests/programs/guide/continuation.rs");
     program!(durable, "/tests/programs/guide/durable.rs");
     program!(durable_child, "/tests/programs/guide/durable_child.rs");
+    program!(echo_service, "/tests/programs/guide/echo_service.rs");
     program!(jobs, "/tests/programs/guide/jobs.rs");
     program!(library, "/tests/programs/guide/library.rs");
+    program!(local_messages, "/tests/programs/guide/local_messages.rs");
+    program!(notifications, "/tests/programs/guide/notifications.rs");
     program!(other_threads, "/tests/programs/guide/other_threads.rs");
+    program!(overload, "/tests/programs/guide/overload.rs");
     program!(own_cluster, "/tests/programs/guide/own_cluster.rs");
+    program!(own_events, "/tests/programs/guide/own_events.rs");
     program!(own_main, "/tests/programs/guide/own_main.rs");
     program!(own_signals, "/tests/programs/guide/own_signals.rs");
     program!(own_store, "/tests/programs/guide/own_store.rs");
+    program!(owned_children, "/tests/programs/guide/owned_children.rs");
+    program!(presence, "/tests/programs/guide/presence.rs");
     program!(servers, "/tests/programs/guide/servers.rs");
+    program!(socket_client, "/tests/programs/guide/socket_client.rs");
     program!(stand_in, "/tests/programs/guide/stand_in.rs");
+    program!(state_codec, "/tests/programs/guide/state_codec.rs");
     program!(state_machines, "/tests/programs/guide/state_machines.rs");
+    program!(stop_on_error, "/tests/programs/guide/stop_on_error.rs");
+    program!(stopping_parent, "/tests/programs/guide/stopping_parent.rs");
+    program!(streamed_reply, "/tests/programs/guide/streamed_reply.rs");
+    program!(
+        supervised_prices,
+        "/tests/programs/guide/supervised_prices.rs"
+    );
     program!(tokio_tasks, "/tests/programs/guide/tokio_tasks.rs");
 }
 

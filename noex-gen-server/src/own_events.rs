@@ -16,12 +16,32 @@ use crate::{Context, Flow, GenServer};
 ///
 /// Events come before queued messages, but neither can starve the other: a message is handled after
 /// at most 32 events, and after a slow event, messages get up to as much time as it took. Once the
-/// server is asked to stop, it gets at most one more event. See "Wait for events in a server's own
-/// state" in `noex::guide`.
+/// server is asked to stop, it gets at most one more event. See `noex::guide::own_events`.
 ///
 /// An entity, or a durable or movable server, keeps its sources in `#[serde(skip)]` fields, and
 /// opens them in a continuation after each start. In a durable server, an event's handler commits
 /// like a cast's.
+///
+/// Whatever `next_event` changes in a durable server is stored before the next message is handled,
+/// so each message encodes the state once more. Whatever it sends is held until its wait ends, so
+/// send from the handler. The server takes no events while too many of its effects wait for the
+/// store.
+///
+/// After a failure in an event, a durable entity or a distributed child restarts with a backoff,
+/// which handled events don't reset. A message starts an entity sooner, and comes before its first
+/// event, so a cast can skip a bad record. While a move waits for late replies, events keep
+/// running, because they may bring the answers.
+///
+/// # Events and messages
+/// An event needs no serde, and no allocation unless one of the two futures is very large. In most
+/// other ways, it is like a message:
+///
+/// - A suspended server gets no events, and an exit signal ends a server that waits for one.
+/// - An event restarts the idle timeout, and a panic in either method ends the server.
+/// - `process_info` shows an event as the last message, and `explore` shows it in the timeline.
+///
+/// The counts of the mailbox, and the rates in `noex top`, leave events out. So does a pool, whose
+/// `next_free` can choose a worker that is still handling an event.
 ///
 /// # Examples
 /// ```

@@ -110,7 +110,6 @@ fn every_snippet_of_the_guide_is_compiled_and_run() {
         "examples/traces/telemetry.rs",
         "tests/programs/store/sign_up.rs",
         "tests/real/stores/lists.rs",
-        "tests/simulated/connections/presence.rs",
         "tests/simulated/durable/recipes/approval.rs",
         "tests/simulated/durable/recipes/budget.rs",
         "tests/simulated/durable/recipes/debouncing.rs",
@@ -149,17 +148,21 @@ fn every_snippet_of_the_guide_is_compiled_and_run() {
 #[test]
 fn the_tests_of_recipes_have_the_code_of_their_pages() {
     let files = Files::read();
-    for (page, test) in [
-        ("blocking-work", "simulated/local/recipes/console"),
-        ("dynamic-children", "real/servers/acceptor"),
-        ("sockets", "real/servers/sockets"),
-        ("streams", "simulated/local/recipes/channel"),
+    let page = &files.0["docs/guide/slow-work.md"];
+    let console = snippets(page).find(|(attributes, _)| attributes.is_empty());
+    let program = |name: &str| {
+        let text = &files.0[&format!("tests/programs/guide/{name}.rs")];
+        let (_comment, code) = text.split_once("\n\n").unwrap();
+        code
+    };
+    for (code, test) in [
+        (console.unwrap().1, "simulated/local/recipes/console"),
+        (program("closed_channel"), "simulated/local/recipes/channel"),
+        (program("echo_service"), "real/servers/acceptor"),
+        (program("socket_client"), "real/servers/sockets"),
     ] {
-        let test = &files.0[&format!("tests/{test}.rs")];
-        for (_, code) in snippets(&files.0[&format!("docs/guide/{page}.md")]) {
-            let is_run = code.contains("fn main") || test.contains(code);
-            assert!(is_run, "{page}: no test runs\n{code}");
-        }
+        let is_run = files.0[&format!("tests/{test}.rs")].contains(code);
+        assert!(is_run, "tests/{test}.rs lacks\n{code}");
     }
 }
 

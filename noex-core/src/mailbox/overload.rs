@@ -215,6 +215,44 @@ impl LocalNode {
     /// A server only starts rejecting calls after a call has timed out in its mailbox, and stops
     /// once the mailbox is empty. Even then, a call is only rejected if recent response times are
     /// about as long as the call's timeout.
+    ///
+    /// A call can still wait in the mailbox before it is rejected. This mostly affects calls that
+    /// arrived before the server noticed the overload, and servers that have both very fast and
+    /// very slow handlers.
+    ///
+    /// # Which calls are rejected
+    /// These rules apply with or without this setting. An overloaded server measures how long its
+    /// replies take, including the time to store its state and to run any task that sends the
+    /// reply. If the next call would time out before its reply, the server can reject it, but only
+    /// if other messages are waiting behind it. The overload also ends after a minute in which no
+    /// queued call was rejected or timed out.
+    ///
+    /// Calls with different timeouts are judged separately. A server only rejects a call if, within
+    /// about the last minute, another call has needed nearly as long as this call's timeout, or a
+    /// task has sent a late reply to the same kind of call. So a caller with a 1 s timeout can time
+    /// out again and again while all calls with a 5 s timeout are answered. And if all calls have a
+    /// 30 s timeout, nothing is rejected in the first 30 s.
+    ///
+    /// A server never rejects casts, `cast_wait`, timers, durable messages, `stop`, or the snapshot
+    /// request of a client connection. It can reject a call with `until`, which noex retries after
+    /// a delay.
+    ///
+    /// If a call has waited two thirds of its timeout for room in an entity's mailbox during an
+    /// overload, the caller's node can decide not to send it, unless it is a `stop` or a snapshot
+    /// request. The call fails with `Full`, though possibly not until its deadline.
+    ///
+    /// `skipped_calls().refused` counts the rejected calls of a node, and `mailbox.skipped_calls`
+    /// in `inspect().info()` those of one server. Calls that never got room in an entity's mailbox
+    /// are not counted.
+    ///
+    /// # Calls with an ID
+    /// Rejections are not stored, so you can retry with the same ID. `Full` only means that this
+    /// attempt didn't run: an earlier call with the same ID may have. Without this setting, noex
+    /// retries a rejected call that has an ID, unless its deadline is near.
+    ///
+    /// If the connection between two nodes breaks, noex resends a call that has an ID. If the
+    /// resent call is rejected, noex keeps retrying until the timeout, even with this setting. It
+    /// can't return `Full`, because the first attempt may have run.
     pub fn fail_on_overload(&self, fail: bool) {
         self.overload_setting().store(fail, Ordering::Relaxed);
     }

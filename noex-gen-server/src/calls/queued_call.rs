@@ -17,15 +17,50 @@ use super::{AnyReply, Enqueued};
 /// The future borrows nothing, so you can store it, or move it into
 /// [`Context::cast_when`](crate::Context::cast_when) or another task.
 ///
+/// # Differences from an awaited call
+/// - The timeout starts at `enqueue`. A reply that has arrived in time waits for you, however late
+///   you await it.
+/// - If the mailbox or the queue to the server's node is full, the call fails immediately with
+///   [`CallError::Full`] instead of waiting for room.
+/// - If the server's node is shutting down and rejects the call, the call fails with
+///   [`CallError::Draining`], and has not run. It is not sent again when the server moves.
+/// - A server can enqueue a call to itself, but has to await the reply in a task. Awaiting it in a
+///   handler is a deadlock: noex logs a warning, and the call times out.
+///
+/// Only the requests are ordered. If you await each reply in a task of its own, the tasks can
+/// finish in any order.
+///
+/// # In a durable server
+/// The call is sent together with the handler's casts, after the handler's changes are stored. If
+/// they are not stored, the call is never sent. So the handler itself can't await the reply, unless
+/// it first calls `cx.commit(self).await`. If it tries, the call fails with
+/// [`CallError::Deadlock`], and noex logs a warning.
+///
 /// # Errors
 /// [`CallError`] says what happened, and whether the server may have handled the request. If the
 /// request could not be queued, this future returns the reason, such as [`CallError::Full`].
 ///
 /// # Cancel safety
 /// Dropping the future cancels the call, and the server skips the request if it is still queued.
+/// A cancelled call takes up room in the mailbox until the server reaches it.
 ///
 /// The exit of a server cancels nothing: the calls in its state and its tasks are still handled, in
 /// order with its casts, and their replies are discarded. If such a call fails, noex logs a warning.
+///
+/// That includes calls to other nodes, and to entities and distributed children that move in the
+/// meantime. Such a call is only skipped in these cases:
+///
+/// - The call times out or is refused, or its server exits. Set a timeout that covers the server's
+///   backlog.
+/// - The sender's node stops gracefully, and gives up waiting. The node waits for the replies while
+///   its shutdown has time to spare, but only until none has come for 5 s plus `NOEX_STOP_TIMEOUT`.
+///   It then logs a warning, and the servers skip the calls that they have not begun.
+/// - The sender's node crashes, or the connection between the two nodes is lost. The server then
+///   skips the calls that it has not begun, but handles the casts that have arrived.
+///
+/// If a call only waits for something, such as the next item of a queue, drop it in `terminate`, or
+/// cancel its task there. Otherwise its server still sees a waiting caller until the call times
+/// out.
 #[must_use = "dropping a queued call cancels it; use a cast if you don't need the reply"]
 pub struct QueuedCall<R> {
     reply: Reply<R>,

@@ -95,6 +95,17 @@ impl Name for &'static str {
 /// A future that starts a server and waits for its `init` to finish. Created by
 /// [`GenServer::start`]. To start the server without waiting, call [`spawn`](Self::spawn).
 ///
+/// # Large states and futures
+/// A server can have a state or arguments of 128 KiB, and an `init` or handlers with futures of
+/// 256 KiB, even in a debug build on a thread with tokio's default stack of 2 MiB. noex boxes a
+/// state or a future that is larger than 16 KiB, or 64 KiB in a release build. If one handler's
+/// future is that large, each message to the server costs an allocation.
+///
+/// Your own code still creates these values on the stack, and a debug build copies them several
+/// times. So keep larger buffers in a `Vec` or a `Box<[T]>`. Do the same for large values in
+/// messages, which noex doesn't box, and for large arguments that an async `init` keeps across an
+/// `.await`, because its future holds several copies of them.
+///
 /// # Errors
 /// Returns [`StartError`] if the server did not start. In that case, the server's process has
 /// exited, and its names have been released.
@@ -292,6 +303,33 @@ impl<S: GenServer> Start<S> {
     /// A child that exceeds its [`stop_timeout`](Self::stop_timeout) is killed. If the parent is
     /// killed, its owned children are killed too. If that happens at the time limit of a supervisor or
     /// of the node, the children that are not stopping yet first get one more second together.
+    ///
+    /// # Time limits
+    /// When a supervisor or the node kills the parent at its limit, the child that is being stopped
+    /// is killed as soon as it has had a second. The older children only get their extra second if
+    /// the node's shutdown has time left. A warning names each child that is killed, and the limit
+    /// to raise.
+    ///
+    /// After a panic or another failure, nothing is stopping the parent, so no limit applies to all
+    /// children together. Each child still has its own limit, and a supervisor only restarts the
+    /// parent after the last child has exited.
+    ///
+    /// # Calls to a parent that is stopping
+    /// If the parent's `terminate` calls a child that is calling the parent, the child's call fails
+    /// with `Deadlock`. A child that fails during that `terminate` doesn't interrupt it.
+    ///
+    /// While the children stop, the parent handles no messages, so a call to the parent fails with
+    /// `Exited`, `NoProcess` or `Deadlock` instead of waiting for its timeout. A cast to the key of
+    /// an entity, or to the name of a distributed child, waits for the parent's next process.
+    ///
+    /// # Starting a child without waiting
+    /// After [`spawn`](Self::spawn), a failed `init` sends the parent an exit signal, like any
+    /// other failure of the child. If the parent stops first, it waits for the child's `init` and
+    /// queued messages, within the child's stop timeout.
+    ///
+    /// To handle the error of the start instead, await the start in `cx.cast_when`. The child
+    /// belongs to the server, and not to that task. If the server exits while the child is still in
+    /// `init`, the start is cancelled, and the child exits without running `terminate`.
     ///
     /// # Examples
     /// A shop owns two other servers, a `Database` and a `Writer` that uses it:

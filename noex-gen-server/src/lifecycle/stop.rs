@@ -27,6 +27,19 @@ const TIMEOUT_DEFAULT: Duration = Duration::from_secs(5);
 /// [`CastError::NoProcess`](crate::CastError::NoProcess), unless its next process gets them, as that of
 /// an entity or a permanent child does. Its later casts to itself end with it, like its timers.
 ///
+/// # When ports and files are free
+/// A server's state, attached streams and tasks are dropped before its exit is reported, unless the
+/// server is killed. That includes a kill by a supervisor whose shutdown time has run out.
+///
+/// noex can't interrupt code that blocks a thread, so it limits the wait for such code, and logs
+/// `slow_end` when a limit is reached:
+///
+/// - A task or a stream that blocks its thread gets 3 s.
+/// - The running handler of a blocking server gets 3 s after an exit signal. During a node's
+///   shutdown, further blocked handlers get 0.1 s. To let the handler finish, trap exits.
+/// - The `Drop` code of a blocking server gets 30 s after an exit signal or a failure. It has no
+///   limit after a stop or a trapped exit signal.
+///
 /// # Errors
 /// * [`CallError::NoProcess`] if the server had already exited.
 /// * [`CallError::Exited`] with the exit reason, if the server failed instead of stopping cleanly,

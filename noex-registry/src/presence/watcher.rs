@@ -67,6 +67,16 @@ impl<N: AsRef<str>> Group<N> {
 /// have changed since the previous item, sorted by pid. A value of `None` means that the member is
 /// gone, or that its value is no longer a `T`. Changes are not queued, so a slow watcher skips
 /// intermediate values. The stream ends when its node stops.
+///
+/// # Failures
+/// - When a node stops, its members are gone as soon as it hands over its registered names. From
+///   then on, `enter` and `set` do nothing on that node.
+/// - When a node crashes or is cut off, its members are gone once the node is considered down.
+/// - When a partition heals, the lost members return. An old value, or a member that has already
+///   left, can appear briefly first.
+/// - If a value can't be decoded as a `T`, noex logs `bad_message`.
+/// - If a durable handler calls `set`, the new value appears after the commit. Entering and leaving
+///   don't wait for a commit.
 #[must_use = "the watcher stops when this is dropped: keep it in a variable"]
 pub struct PresenceWatcher<T> {
     registry: Arc<Registry>,

@@ -68,6 +68,29 @@ impl<N: AsRef<str>> Group<N> {
 /// `Missed` arrives before any later value from the same publisher. Values can be missed if the
 /// listener or the network is far too slow, if a value can't be encoded or decoded, or if there is
 /// a network partition or a crash.
+///
+/// `Missed` doesn't say how many values were lost, and consecutive unread `Missed` items are merged
+/// into one.
+///
+/// # Causes
+/// - A node goes down without a graceful shutdown. All listeners get `Missed`.
+/// - A node rejoins after running alone, being cut off, or being paused for 3 s. All listeners on
+///   that node get `Missed`.
+/// - A task publishes after its node's servers have stopped. The group's listeners get `Missed`
+///   immediately, and again when the node has left.
+/// - A node only learns of a listener after publishing, as after a network partition. The listeners
+///   of the groups that it published to get `Missed`.
+/// - A value is still unread when 64 MiB of newer values have reached the node. The slow listener
+///   gets `Missed`, unless its topic is small; see [`Listener`].
+/// - 32 MiB of values are already queued for a node. The group's listeners on that node get
+///   `Missed`.
+/// - A value can't be encoded or decoded, or exceeds `message_size_max`. The listeners that don't
+///   get the value get `Missed`.
+/// - A durable handler has published, but its commit wasn't confirmed. The group's listeners get
+///   `Missed`.
+///
+/// Both size limits are lower if `memory_budget` is below 256 MiB. `noex::guide::publishing` lists
+/// the rare cases in which values are lost without `Missed`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("published values may have been missed")]
 #[expect(clippy::exhaustive_structs, reason = "programs match `Err(Missed)`")]
@@ -78,6 +101,21 @@ noex_core::exit_reason_from!(Missed);
 /// A [`Stream`] of the values that are published to a group. Created by [`Group::listen`].
 ///
 /// A slow listener does not delay other listeners. The stream only ends when its node stops.
+///
+/// # The memory of unread values
+/// A node keeps up to about 64 MiB of encoded values that its listeners haven't read yet. It never
+/// drops a value before this limit is reached, and can exceed the limit by an eighth, plus up to
+/// 4 MiB on a multi-threaded runtime. The node also caches decoded copies, which can roughly double
+/// the memory use. The newest copy always stays in that cache, however large it is.
+///
+/// At the limit, the node drops the oldest values. Slow listeners are only logged at `debug` level.
+/// A *small* topic, whose unread values use less than 1 % of the limit, is exempt, so that a busy
+/// topic can't push out its values. Exempt topics don't count towards the limit, but share a
+/// separate allowance of half its size. If they don't all fit, the smallest are exempted first.
+///
+/// Values are measured by their encoded size, so data in a `#[serde(skip)]` field doesn't count. If
+/// the publisher and the listener are on the same node, each value counts as at least 1 KiB. A
+/// value that can't be encoded at all, such as a `NodeLocal`, counts as 1 KiB.
 #[must_use = "the listener unsubscribes when this is dropped: keep it in a variable"]
 pub struct Listener<T> {
     reader: Reader,

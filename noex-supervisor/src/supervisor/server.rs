@@ -43,6 +43,36 @@ use crate::{AutoShutdown, RestartDelay, Shutdown, Strategy};
 ///
 /// If a supervisor is killed, its children exit too, because they are linked to it.
 ///
+/// # Details of the backoff
+/// The first failure is followed by an immediate restart, and so is an attempt that has lasted for
+/// a second. A run of 5 s resets the backoff. Messages from the child's own tasks and linked
+/// children count as its own. If a hundred processes in a row each crash on a new message within
+/// 10 ms, further restarts wait for 10 ms.
+///
+/// # Kept mailboxes
+/// - The child's old pid becomes invalid. Its `Global` name is released, unless it runs below a
+///   distributed supervisor. A local name that the old process has registered at run time is free
+///   again once the new process has started.
+/// - If a start fails, so do the queued calls. If the child is not restarted, the queued calls
+///   fail, and noex logs the number of dropped casts.
+/// - A sibling that restarts with the child finishes its current handler, runs `terminate`, and
+///   keeps its mailbox too.
+/// - A child's queued cast to itself reaches the replacement, whereas the messages of its timers
+///   and of `cast_when` don't. While it is starting, a child or an entity can cast to itself even
+///   if its mailbox is full.
+///
+/// A call does not wait for a child that can't start until the caller has returned or stopped. That
+/// happens if the child's `init` or first continuation calls a server that is calling the child, or
+/// if a sibling calls the child while the supervisor starts or stops that sibling. noex finds such
+/// a cycle in about 0.2 s, or within a second across nodes. Until the child has started, calls to
+/// it then fail with [`CallError::NoProcess`].
+///
+/// # A child that calls its supervisor
+/// A call from the child's `init` deadlocks, or fails if the supervisor is itself a child that is
+/// starting. The call of a local child that is being stopped fails with [`CallError::Deadlock`], so
+/// that the stop can go on. noex logs the deadlock, unless the supervisor is stopping a child that
+/// runs on another node.
+///
 /// # Global names
 /// If another process holds a child's [`Global`](noex_registry::Global) name, the child does not
 /// start until the name is free. This gives you failover when several nodes run the same program:

@@ -148,6 +148,58 @@ pub fn explore<'a, M: Clone + 'static>(
 /// A fault-injection test, created by [`explore`]. The test's output refers to it as a *search*.
 ///
 /// <span class="stab portability">Requires the `testing` feature</span>
+///
+/// # Default faults
+/// If you don't call [`faults`](Self::faults), the faults depend on what the scenario uses. The
+/// test prints any kinds of fault that the defaults leave out.
+///
+/// - With a durable server or a mock's `request`, the faults are `Crash`, `Delay` and `Failure`,
+///   but without slow handlers or connections. Plain servers are only killed along with their node,
+///   and don't appear in the timeline. A blind spot only prints a warning.
+/// - With only plain servers or listeners, or with `on_host` and any server, they are `Crash`,
+///   `Kill`, `Delay` and `Failure`.
+/// - With several hosts, they also include `Deploy`, `Split` and `Freeze`.
+///
+/// In a program without servers, only the requests of mocks get faults by default. If such a
+/// program listens for published values, add [`also_with_one_host`](Self::also_with_one_host),
+/// which turns on the faults of the listening nodes, whatever the number of hosts.
+///
+/// # How the runs are chosen
+/// The test starts with one run without faults, or two with [`previous`](Self::previous). With
+/// several hosts, `also_with_one_host` adds one more. After that, up to three quarters of the runs
+/// inject a single fault, and the rest combine two or three. The order of simultaneous events also
+/// varies between runs, so the test can find a race that needs no fault.
+///
+/// If a timer fires every few seconds, simulating hours takes too long. The test then skips long
+/// faults, such as a message that is delayed for hours, and says so in its output. `Fault::Timeout`
+/// is not injected into calls with a timeout of more than three minutes.
+///
+/// # Work that never ends
+/// - With an interval of more than 60 ms, `quiet` returns between two ticks.
+/// - With a shorter interval, or a plain server's handler that never returns, the first run waits
+///   for up to ten simulated minutes, and `quiet` ignores the handler after that. Use `sleep` to
+///   wait for a handler that needs longer.
+/// - If a plain server's handler runs more than 100 times, only a few of the later invocations get
+///   a fault or appear in the timeline.
+/// - A run fails if a durable server's handler takes more than ten minutes, if the scenario waits
+///   forever or makes calls that fail forever, or if a loop of calls or casts never lets time
+///   advance.
+/// - A loop that neither awaits nor sends anything makes the test hang.
+///
+/// # Reading a timeline
+/// - `pay(cents: 5), id "a7"`: a handler starts, for a call with this ID. A random or long ID is
+///   shown as a number, such as `#2`.
+/// - `pay(cents: 5), once #2`: the number stands for the ID that `once` generated, and is shown if
+///   the server handles this message several times. An automatic retry has the same number, and a
+///   separate call has a different one.
+/// - `starts refund(euros: 20)`: a handler enqueues a job. The arguments are shown as they are
+///   stored, in alphabetical order.
+/// - `replies Ok(95)`: a handler replies. `Some` and struct names are omitted. Replies of `()` and
+///   replies from `local` servers are not shown.
+/// - `runs no handler for a call`: the server has already seen the call ID.
+/// - `publishes to`, `gets from`: a value is published, or a listener receives a value or `Missed`.
+/// - `enters`, `leaves`, `sees in`: presence changes, or a watcher sees the change.
+/// - `host1 old`: the host runs the previous version.
 #[must_use = "a search does nothing unless it is awaited"]
 pub struct Explore<'a> {
     closures: Box<dyn Closures + 'a>,
@@ -249,6 +301,24 @@ impl Explore<'_> {
     ///
     /// With this option, blind spots also fail the test, unless you
     /// [allow](Self::allow_blind_spots) them.
+    ///
+    /// # Warnings and their fixes
+    /// - Each version drops a field of the same server, and the warning asks "Was a field
+    ///   renamed?". Keep the stored name with `#[serde(rename = "old")]`. If the field's type,
+    ///   meaning or location has also changed, write a migration in both directions.
+    /// - `old drops card.bonus`: the old version drops a field of a movable state, or one that it
+    ///   can't keep in a durable state. Use two releases. The first raises `format`, adds
+    ///   `#[migrate(from)]` and `#[migrate(to)]`, and leaves the new field at its default. The
+    ///   second stores values in the field.
+    /// - `new drops card.nick`: the new version drops a field. Keep the field, or its old name.
+    /// - Both versions store a field, but don't load the value that was stored. Look for
+    ///   `skip_deserializing`, or a `Deserialize` implementation that changes the value.
+    /// - `old drops Earn(extra)`: a version drops an argument of a handler or a job. If you renamed
+    ///   the parameter, keep the old name. If the parameter is new, add a handler instead.
+    /// - `prices skips a value`: a listener skips a published value. Change the value's type by the
+    ///   same rules as a parameter's.
+    /// - `only new runs card`: only one version has run a server or a job function. Use the same
+    ///   `protocol` or function name in both versions.
     pub const fn deny_warnings(mut self) -> Self {
         self.denies_warnings = true;
         self

@@ -33,6 +33,9 @@ const RETRY_TIME: Duration = Duration::from_millis(100);
 /// injection for [all servers](super::Explore::faults). Outside of a scenario, this function just
 /// awaits `work`.
 ///
+/// If no host is ready, this function waits for one. [`quiet`](super::quiet) does not return until
+/// `work` has finished.
+///
 /// # Errors
 /// Returns an error of kind `ConnectionReset` if the host stopped or crashed, or if `work` raised
 /// a panic that the test expects. In that case, `work` may have run partially, completely or

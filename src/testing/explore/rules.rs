@@ -19,7 +19,7 @@ pub(super) const CHANGE_FIELD: &str = "new-version.md: change the type or the me
     field; split, join or nest fields: a migration";
 const DOWNGRADE: &str = "new-version.md: A server refuses a state with a higher format than \
     its own … A migration … can also have a downgrade, a function with `#[migrate(to)]`.";
-const WAY_BACK: &str = "testing-two-versions.md: A higher `format` only passes with a \
+const WAY_BACK: &str = "finding-mistakes.md: A higher `format` only passes with a \
     `#[migrate(to)]`, and with values that fit the old format. Store other values one release later.";
 const ADD_PARAMETER: &str = "changing-messages.md: add a parameter: make it an `Option`, or \
     give it `#[serde(default)]`";

@@ -1,4 +1,4 @@
-//! The program of `dynamic-children.md`, with clients that behave badly.
+//! The echo service of `worker-pool.md`, with clients that behave badly.
 
 use std::io;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The client of `docs/guide/sockets.md`, against peers that echo, are slow, hang or misbehave.
+//! The client of `docs/guide/own-events.md`, against peers that echo, are slow, hang or misbehave.
 
 use std::cell::Cell;
 use std::num::NonZeroUsize;
@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
-// From here to the helpers, this is the code of the page.
+// From here to the helpers, this is the code of `tests/programs/guide/socket_client.rs`.
 use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;

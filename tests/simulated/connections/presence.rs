@@ -1,5 +1,5 @@
 //! Who is listed after a move, a stop and a crash. `Table` is the recipe of
-//! `docs/guide/connections-in-detail.md`.
+//! `docs/guide/connections.md`.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};

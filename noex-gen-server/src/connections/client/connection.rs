@@ -35,6 +35,46 @@ const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// `#[connect]` handler runs again for each snapshot, so it must not start any work, such as a
 /// task.
 ///
+/// # Failures
+/// After a move, a crash or a network partition, connecting waits up to 30 s unless you set a
+/// timeout, and then fails with a call error such as `NoHost`. An open connection yields the values
+/// that have arrived, and then a snapshot. It fails with the same error if no snapshot arrives for
+/// 60 s. The other cases are:
+///
+/// | event | connecting | `recv` on an open connection |
+/// |---|---|---|
+/// | the `#[connect]` handler returns `Err(e)` | `Ok(Err(e))` | `None` |
+/// | the `#[connect]` handler or `init` panics | `Exited` | `Exited`, after three attempts |
+/// | another handler panics, and the server restarts | as for a call | a snapshot |
+/// | a server addressed by its pid has exited | `NoProcess` | `NoProcess` |
+/// | no server has the name | `NoProcess` | waits for a server |
+/// | the server's version lacks `#[connect]` | `NotUnderstood` | waits for a version with it |
+/// | a snapshot is too large, or can't be decoded | `Codec` | `Codec` |
+/// | a value is too large, or can't be encoded or decoded | | a snapshot, and a warning |
+/// | the client's own node stops | `NoNode` | `NoNode` |
+///
+/// The size limit is `message_size_max`. On the server's own node, a snapshot that exceeds it only
+/// causes a warning.
+///
+/// Connecting creates an entity that doesn't exist, or returns `None` with `if_exists`. If a
+/// durable entity is deleted, its open connections end with `None`. If a non-durable entity loses
+/// its state, they get a new entity's snapshot, or `NoProcess` with `if_exists`.
+///
+/// # Slow clients and mass reconnects
+/// Above a node's memory limit for unread values, noex drops the largest and oldest buffers. A
+/// client that loses its buffer disappears from the server's `connections()`, and its next `recv`
+/// returns a new snapshot.
+///
+/// If a server pushes values faster than the network carries them to another node, the clients on
+/// that node get a new snapshot, and the congestion can also affect clients of other servers. Even
+/// clients on the server's own node get a new snapshot if more than 16 MiB of the server's values
+/// are waiting for delivery.
+///
+/// If a connection keeps breaking within a second of opening, its reconnect delay doubles, up to
+/// 2 s. Each node lets at most eight of its clients reconnect to one server at a time, so ordinary
+/// calls get through in between. The other clients wait in a queue, and their timeout restarts
+/// whenever the server answers any client on their node.
+///
 /// # Examples
 /// ```
 /// use noex::prelude::*;

@@ -1,4 +1,4 @@
-//! A chat server with actix-web. `docs/guide/actix-web.md` explains it.
+//! A chat server with actix-web. `docs/guide/in-an-existing-program.md` explains it.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! `docs/guide/websockets.md`, with WebSockets over pipes in memory.
+//! The WebSocket recipes of `docs/guide/connections.md`, over pipes in memory.
 
 use std::time::Duration;
 

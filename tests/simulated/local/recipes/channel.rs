@@ -1,4 +1,4 @@
-//! The program of `streams.md` that empties a channel.
+//! The program of `own-events.md` that empties a channel.
 
 use futures_util::stream;
 use noex::prelude::*;

@@ -1,4 +1,4 @@
-//! The program of `blocking-work.md`.
+//! The blocking server of `slow-work.md`.
 
 use std::io::{self, Stdout, Write};
 

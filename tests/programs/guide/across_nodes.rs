@@ -1,11 +1,5 @@
-# Call a GenServer on another node
+// Calls to a server on another node, for the guide.
 
-You call a server on another node with the same code as a local server: all you need is its name or pid. This counter
-[implements `GenServer` by hand](gen-server.md), but a server written with `#[noex::server]` works the same way.
-
-The example runs on a [simulated cluster](testing-a-cluster.md), so enable noex's `testing` feature in `Cargo.toml`.
-
-```rust
 use noex::prelude::*;
 use noex::testing;
 
@@ -50,15 +44,3 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     })
     .await
 }
-```
-
-Node "a" registers the counter under a `Global` name. Node "b" looks up the counter's *pid*, or process ID, and calls
-the counter first by pid and then by name.
-
-A pid is unique, is valid on every node, and can be sent in a message. When a server restarts, it gets a new pid but
-keeps [its name](names.md).
-
-A node can also [start a server on another node](servers-in-detail.md#start-a-server-on-a-specific-node).
-
-In production, the code inside `run_on` goes in your `main`, and the nodes find each other through
-[seed addresses](forming-a-cluster.md#seeds).

@@ -1,22 +1,17 @@
-# Read and write a socket in one server
+// A server that sends the requests of many callers through one TCP connection, for the guide.
+//
+// The peer answers in order, and each frame begins with its length. Start the server with
+// `Client::start(socket)`, and call `client.request(frame).await` from any number of tasks.
+//
+// - If the callers are faster than the peer, the buffer exceeds `UNSENT_MAX` by at most one request.
+//   Further calls wait in the mailbox, and then in their callers.
+// - If the peer is overloaded, the window shrinks to what the peer answers within `DELAY_TARGET`,
+//   once the requests that were already sent are answered. A fast peer keeps a large window even if
+//   it is far away, as long as a round trip takes less than `DELAY_TARGET`.
+// - Bytes that are read, and bytes of the oldest unanswered request that are written, renew the
+//   deadline. After `ANSWER_TIMEOUT` without such progress, the server exits, and all waiting calls
+//   fail with that reason.
 
-This page shows a server that owns a TCP connection to a database, a broker or a similar peer. Many callers send
-requests through the connection at the same time, and the peer answers them in order. The server uses
-[its own events](own-events.md) to read and write while it takes new requests.
-
-## Never await a write while nothing reads
-
-It is tempting to await `write_all` in the handler of a request. That deadlocks under load, in a server just as in a
-hand-written loop. The peer stops reading when it can't write its answers, and your server doesn't read those answers
-while it waits for the peer to read.
-
-Attaching the read half [as a stream](streams.md) doesn't help, because each item waits for the running handler and
-for the queued messages.
-
-So the handler below only adds the request to a buffer, and one `select!` both writes that buffer and reads the answers.
-Each frame begins with its length. The program needs the `bytes` crate.
-
-```rust
 use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;
@@ -200,37 +195,3 @@ impl Client {
         }
     }
 }
-```
-
-Start the server with `Client::start(socket)`, and call `client.request(frame).await` from any number of tasks.
-
-## What the limits do
-
-| input | what happens |
-|---|---|
-| Callers are faster than the peer. | The buffer exceeds `UNSENT_MAX` by at most one request. Above that limit, or while the window is full, the `request` handler keeps reading and writing until there is room. Further calls wait in [the bounded mailbox](backpressure.md), and then in their callers. |
-| The peer is overloaded. | The window shrinks to what the peer answers within `DELAY_TARGET`, once the requests that were already sent are answered. The other calls wait in the mailbox, and a call whose answer would come too late fails without being sent. A fast peer keeps a large window, even if it is far away, as long as a round trip takes less than `DELAY_TARGET`. |
-| A large request or answer is slow. | Bytes that are read, and bytes of the oldest unanswered request that are written, renew the deadline. The caller needs a longer `.timeout(…)`. |
-| The peer stops reading or answering. | After `ANSWER_TIMEOUT` without such progress, the server exits, and all waiting calls fail with that reason. |
-| The peer closes the connection, or sends something unexpected. | The server exits with an error. |
-| The server is stopped. | It sends the queued requests, and `finish` waits for their answers. |
-
-**Close the connection after a timeout**, as this server does. Part of a frame may have been sent, so the peer would
-misread all later frames.
-
-A caller still has [its own timeout](errors.md) of 5 s. If a caller gives up after its request was buffered, the answer
-is dropped when it arrives, and the later answers still reach the right callers.
-
-To reconnect, connect in `init`, give the server a name, and [supervise it](supervision.md). Under a supervisor,
-`finish` is [killed after 5 s](supervision.md#stop-children-gracefully).
-
-A `TcpStream` needs no flush. With TLS or a `BufWriter`, also await `flush()` when `unsent` has run empty, in the same
-branch as the write, so that the server keeps reading meanwhile. Keep a flag in the state until that flush has finished.
-
-With `tokio-util`, you can replace `received` and the parsing with a `FramedRead` of the read half. Its `next` is
-cancel-safe too.
-
-## A server that only answers
-
-The side of a connection that reads a request and then writes its answer may await that write, with a timeout. A client
-that doesn't read then only slows itself down. [The echo server](dynamic-children.md) works this way.
