@@ -694,6 +694,18 @@ impl Node {
     ///
     /// If `stop` is called concurrently, the later calls wait for the first to finish.
     ///
+    /// # Hung servers and children
+    /// Servers that hang in their handlers at the same time share the 5 s. A `terminate` that hangs
+    /// looks like a slow one, so each gets its own 5 s at first. Once a tree has lost 10 s to hung
+    /// servers, a further `terminate` gets 0.1 s if a server of its type has hung, and otherwise at
+    /// most half of the time left.
+    ///
+    /// Owned children stop before their parent's exit is announced. If the parent is killed at a
+    /// time limit, they get one more second together. A linked child stops after its parent, in the
+    /// time that the other servers leave. It is killed 4 s before the deadline. If the node has a
+    /// store to close, the child is killed 8 s before the deadline, but gets at least a third of
+    /// the time that is left until 3 s before it.
+    ///
     /// # Cancel safety
     /// Dropping the future does not undo completed steps. Call `stop` again to resume the shutdown.
     pub async fn stop(&self) {

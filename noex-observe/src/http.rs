@@ -75,6 +75,12 @@ pub fn parse_address(text: &str) -> Result<SocketAddr, AddressError> {
 /// `server`, and records the method, scheme, route and status. A status of 500 or above marks the
 /// span as an error. The URL path is not recorded, because it can contain personal data or a token.
 ///
+/// The fields are `http.request.method`, `http.response.status_code`, `error.type`, `http.route`
+/// and `url.scheme`. `error.type` is the error status, or `panic`. The route is only known if you
+/// add the middleware with `Router::layer` or `Router::route_layer`. The scheme comes from the
+/// `Forwarded` or `X-Forwarded-Proto` header, or else from the request URI. It defaults to `http`,
+/// even if your program serves HTTP/1 over TLS.
+///
 /// The `baggage` header is ignored, because any client could otherwise write to your log and your
 /// store, or claim to be another tenant. The first request with that header causes a warning. To
 /// accept the baggage from a gateway, use [`trace_trusted_request`].
