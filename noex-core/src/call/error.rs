@@ -96,6 +96,29 @@ pub enum CallError {
     LocalOnly,
     /// The message or the reply can't be encoded, or the reply can't be decoded as the expected
     /// type. The server may have handled the call.
+    ///
+    /// Encoding stops soon after a size limit, so the size in an error or a log line is a lower
+    /// bound.
+    ///
+    /// # No values in errors
+    /// A serialization error names the field and the types, as in
+    /// `invalid type: string, expected u64`, but leaves out the value. To see a stored value, use
+    /// `noex store show`.
+    ///
+    /// A map key in a field's path is shown as the number of its entry, as in
+    /// `sessions[entry 3].user`. That includes a struct with a flattened field, which serde reads
+    /// as a map. In an unknown variant, or in the message of a type's own `Deserialize`, each
+    /// string and number of the value becomes `…`. The name of an unknown method is still shown.
+    ///
+    /// Your data can still appear in an error in two cases:
+    ///
+    /// - A map key consists only of letters, `_` and `-`, so that it looks like a field name. In an
+    ///   encoding error, the key can come from any map. A decoding error only shows the key if the
+    ///   map is inside an unknown field, or inside a value that serde buffers, as it does for
+    ///   `flatten` and `untagged`.
+    /// - Your own serde code puts data in its error. noex doesn't redact errors from a custom
+    ///   `Serialize`. In errors from a custom `Deserialize`, it redacts whole input strings, but
+    ///   not parts of them.
     #[error("message can't be encoded or decoded: {0}")]
     Codec(Arc<str>),
     /// The message, or the entity key, is larger than the limit.

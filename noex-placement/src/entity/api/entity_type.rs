@@ -62,6 +62,20 @@ pub trait Entity: GenServer {
     ///
     /// If encoding and then decoding a key does not produce an equal value, messages to that key
     /// fail with [`CallError::Codec`](noex_core::CallError::Codec).
+    ///
+    /// # Unusual keys
+    /// - A field that `skip_serializing_if` leaves out works. If the encoding would be ambiguous,
+    ///   noex includes the field names.
+    /// - A `HashMap` or a `HashSet` works in any order. With a hasher that is not random, use a
+    ///   `BTreeMap` or a `BTreeSet` instead.
+    /// - `0.0` and `-0.0`, or two NaNs, are one key if `Eq` says so, and two keys otherwise.
+    /// - `Some(None)` and `Some(())` are rejected, because they are encoded like `None`.
+    /// - A `#[serde(skip)]` field that `Eq` compares is rejected, unless it has its default value.
+    /// - A variant of an untagged enum is rejected if it looks like an earlier variant.
+    ///
+    /// To decode the key of an entry from `Store::states`, call `entry.key::<MyKey>()`. If serde
+    /// can skip a field of `MyKey` that is not the last one, call `entry.key.decode::<MyKey>()`
+    /// instead.
     type Key: Wire + Eq + Hash;
 
     /// A value that is shared by all entities of this type on a node, such as a database connection
