@@ -70,23 +70,11 @@ mod connections {}
 #[doc = include_str!("../docs/guide/publishing.md")]
 mod publishing {}
 
-#[doc = include_str!("../docs/guide/cron.md")]
-mod cron {}
-
-#[doc = include_str!("../docs/guide/sequential-jobs.md")]
-mod sequential_jobs {}
-
 #[doc = include_str!("../docs/guide/history-and-queries.md")]
 mod history_and_queries {}
 
-#[doc = include_str!("../docs/guide/live-feed.md")]
-mod live_feed {}
-
 #[doc = include_str!("../docs/guide/views.md")]
 mod views {}
-
-#[doc = include_str!("../docs/guide/migrations.md")]
-mod migrations {}
 
 #[doc = include_str!("../docs/guide/new-version.md")]
 mod new_version {}
@@ -94,23 +82,14 @@ mod new_version {}
 #[doc = include_str!("../docs/guide/changing-messages.md")]
 mod changing_messages {}
 
-#[doc = include_str!("../docs/guide/tenants.md")]
-mod tenants {}
+#[doc = include_str!("../docs/guide/timers.md")]
+mod timers {}
 
-#[doc = include_str!("../docs/guide/pausing-jobs.md")]
-mod pausing_jobs {}
+#[doc = include_str!("../docs/guide/life-of-a-job.md")]
+mod life_of_a_job {}
 
-#[doc = include_str!("../docs/guide/blocking-jobs.md")]
-mod blocking_jobs {}
-
-#[doc = include_str!("../docs/guide/webhooks.md")]
-mod webhooks {}
-
-#[doc = include_str!("../docs/guide/leaderboard.md")]
-mod leaderboard {}
-
-#[doc = include_str!("../docs/guide/erasing-a-person.md")]
-mod erasing_a_person {}
+#[doc = include_str!("../docs/guide/limits-and-rates.md")]
+mod limits_and_rates {}
 
 #[doc = include_str!("../docs/guide/shutdown.md")]
 mod shutdown {}

@@ -537,7 +537,7 @@ impl Node {
     /// - [`StoreError::Unavailable`] if the file is in use or can't be written, or if the database
     ///   does not accept the connection. This method does not retry. The only case in which it
     ///   waits is when [two database servers could each be the
-    ///   primary](crate::guide::operating_postgresql).
+    ///   primary](crate::guide::postgresql_failover).
     /// - [`StoreError::Damaged`] if a corrupt page is found while reading the file at startup.
     ///
     /// # Examples

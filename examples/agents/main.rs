@@ -1,5 +1,5 @@
 //! Sessions with an AI agent: tools, an approval, cancelling, a limit for each tenant, and a page
-//! that streams. A mock plays the model. `docs/guide/agents.md` explains the parts.
+//! that streams. A mock plays the model. `docs/guide/recipes.md` explains the parts.
 //!
 //! Run `cargo run --example agents`, open <http://localhost:3000>, and send `count to 500`,
 //! `search cats` or `refund 7`. Stop the program with Ctrl+C or `kill -9`, and start it again. An

@@ -1,4 +1,4 @@
-// The program of `docs/guide/many-receivers.md`. `tests/simulated/durable` tests it.
+// "Many receivers" in `docs/guide/recipes.md`. `tests/simulated/durable` tests it.
 
 use noex::prelude::*;
 

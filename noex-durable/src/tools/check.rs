@@ -86,7 +86,24 @@ impl Store {
     /// does, but records nothing; see [`CheckReport::refusal`].
     ///
     /// If `NOEX_CHECK_STORE=1` is set, a program that uses `#[noex::main]` runs this check for all
-    /// its durable types instead of starting normally.
+    /// its durable types instead of starting normally. The report goes to standard output, and
+    /// progress messages go to standard error.
+    ///
+    /// # What is not checked
+    /// - Data that the old program writes afterwards.
+    /// - The keys of a type that implements `GenServer` by hand.
+    /// - The arguments of dynamic children. A child with undecodable arguments stays listed, and is
+    ///   reported as down.
+    /// - Job steps whose type can't be inferred at compile time. These are reported as not checked,
+    ///   which doesn't affect the exit code. That applies to steps in a helper function, and to
+    ///   steps whose name is neither a literal nor a `format!`. It also applies to all steps of a
+    ///   function whose body contains `fn`, `impl`, `macro_rules`, `cfg` or an attribute macro
+    ///   other than `instrument`, or uses `job` other than as `job.…` or `&job`.
+    ///
+    /// A state under a string key is reported as a named server's if the entity's key type is not a
+    /// string. That is harmless if the type also runs as a named server or a distributed child. But
+    /// if an earlier version used string keys, no call can reach the state until you move it to a
+    /// new key. The check can't tell these cases apart.
     ///
     /// # Errors
     /// Returns [`StoreError::Unavailable`] if the store does not answer.

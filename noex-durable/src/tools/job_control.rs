@@ -16,6 +16,19 @@ use crate::store::Store;
 /// A change takes effect within about a second. Changes are stored, so they survive deployments and
 /// stay in effect until you undo them. Attempts that are already running continue.
 ///
+/// # Settings of single keys
+/// A function can have up to 256 KiB of settings, which is enough to pause or limit about 10,000
+/// keys individually.
+///
+/// A key must have the same type as the value that `per` groups by. Otherwise, for example if a
+/// struct's field is missing, the setting has no effect, and the node that runs the jobs logs
+/// `bad_setting`.
+///
+/// If a deployment changes or removes `per`, the jobs that were waiting under a paused key stay
+/// until you resume that key. The pause is still listed, and noex logs `bad_setting` once. All
+/// other jobs run, including new ones that would have had that key. The settings of a key also
+/// apply to a key of the new `per` that has the same value.
+///
 /// # Errors
 /// Each change fails with [`StoreError::Refused`] if no node has ever hosted the function, if the
 /// function lacks the option that the change needs, or if the key or the value is not valid. If the
@@ -123,6 +136,9 @@ impl JobControl {
     /// Pauses the jobs, so that no new attempt starts. New jobs are still stored, and
     /// `give_up_after` still applies. This method waits one second for the other nodes to see the
     /// change. If the store is slow, an attempt that was about to start can still start afterwards.
+    ///
+    /// To wait until the running attempts have finished, poll [`Store::count_messages`] with
+    /// `.running()` in the filter.
     pub async fn pause(&self) -> Result<(), StoreError> {
         self.apply(|change| change.paused = Some(true)).await
     }
@@ -133,9 +149,13 @@ impl JobControl {
         self.apply(|change| change.paused = Some(false)).await
     }
 
-    /// Resumes a paused function, and starts its queued jobs at about 100 per second. Later jobs
-    /// start at an increasing rate. Call [`resume`](Self::resume) to let all remaining jobs start
-    /// immediately.
+    /// Resumes a paused function, and starts its queued jobs at about 100 per second. New jobs
+    /// queue behind them, and the rate rises by a tenth every second until no job is waiting. Call
+    /// [`resume`](Self::resume) to let all remaining jobs start immediately.
+    ///
+    /// If the jobs move to another node in the meantime, the rate normally goes back to 100 per
+    /// second. But if all waiting jobs were enqueued very recently, the new node can start them all
+    /// together. For a strict bound, give the function a rate.
     ///
     /// This method fails if a single key is selected. Set [a rate](Self::set_rate) for that key
     /// instead.

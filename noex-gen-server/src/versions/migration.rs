@@ -14,6 +14,23 @@ use super::state_codec::Digest;
 ///
 /// A conversion can run several times for one state, so it must have no side effects.
 ///
+/// # Reading old formats
+/// A `#[migrate(from = 2)]` function reads format 2, and any lower format that has no function of
+/// its own. If no function applies, the state is decoded directly as `S`. `Store::read` follows the
+/// same rules. If the function panics, the state can't be loaded.
+///
+/// Every such function returns `S`. To chain two migrations, have the function for format 0 build a
+/// value of format 1, and pass it to the function for format 1.
+///
+/// A stored state can have a field that the function's parameter type lacks. To avoid losing it,
+/// noex keeps the whole old state in an extra field of the migrated state, such as `noex.format_0`.
+/// To remove that field, pass its name to `Store::drop_fields`.
+///
+/// # Writing an old format
+/// With a `#[migrate(to)]` function, noex only writes the old format if the state survives a round
+/// trip through that function and the `from` function. It writes the new format if the `to`
+/// function panics, or if `from` returns random values.
+///
 /// # Examples
 /// ```
 /// use noex::gen_server::{Migration, StateCodec};

@@ -4,7 +4,7 @@
 use noex_core::explorer::Data;
 
 const ADD_FIELD: &str = "new-version.md: add a field: `Option`, or `#[serde(default)]`";
-pub(super) const KEEP_FIELD: &str = "migrations-in-detail.md: The old release loses a later field \
+pub(super) const KEEP_FIELD: &str = "new-version.md: The old release loses a later field \
     … If such a field must not get lost, also raise `format`";
 const REMOVE_FIELD: &str = "new-version.md: remove a field: the old program … reads it only if \
     the field was optional, or the state was downgraded";
@@ -37,19 +37,19 @@ const RENAME_HANDLER: &str = "changing-messages.md: rename a handler: `#[serde(r
     \"old_name\")]` on it";
 const KEEP_HANDLER: &str = "changing-messages.md: Durable messages and timers wait in the \
     store through a deployment. So keep their handlers until none of them is left.";
-const NEW_VALUE: &str = "migrations-in-detail.md: `T` → `Option<T>`, a wider integer up to 64 \
+const NEW_VALUE: &str = "changing-messages.md: `T` → `Option<T>`, a wider integer up to 64 \
     bits, or a new variant: deploy the new type first, and send the new values afterwards";
-const ADD_INNER_FIELD: &str = "migrations-in-detail.md: add a field to a struct in a parameter \
+const ADD_INNER_FIELD: &str = "changing-messages.md: add a field to a struct in a parameter \
     or a reply: make it an `Option`, or give it `#[serde(default)]`";
-const RENAME_INNER_FIELD: &str = "migrations-in-detail.md: rename a field or a variant in a \
+const RENAME_INNER_FIELD: &str = "changing-messages.md: rename a field or a variant in a \
     parameter, a reply or the value of a step: `#[serde(rename = \"old_name\")]` on it";
-const CHANGE_VALUE: &str = "migrations-in-detail.md: change a parameter's or a reply's type in \
+const CHANGE_VALUE: &str = "changing-messages.md: change a parameter's or a reply's type in \
     any other way, or add a reply value: add a handler, and remove the old one later";
-const JOB_PARAMETERS: &str = "deploying-jobs.md: A job's parameters can change like those of a \
+const JOB_PARAMETERS: &str = "changing-messages.md: A job's parameters can change like those of a \
     cast.";
-const STEP_VALUE: &str = "deploying-jobs.md: A step's value must decode as its new type. Give \
+const STEP_VALUE: &str = "changing-messages.md: A step's value must decode as its new type. Give \
     a new field `#[serde(default)]`.";
-pub(super) const RENAME_STEP: &str = "deploying-jobs.md: A step is stored under its name. \
+pub(super) const RENAME_STEP: &str = "changing-messages.md: A step is stored under its name. \
     Keep that name while jobs are unfinished.";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -10,7 +10,6 @@ use super::program::{assert_fails, file_url, noex};
 use crate::stores::conformance::{row, write_all};
 
 const GUIDE: &str = include_str!("../../../docs/guide/operating-postgresql.md");
-const REFERENCE: &str = include_str!("../../../docs/guide/stores-in-detail.md");
 
 const CURRENT: &str = "orders.noex_store WHERE revision = 4";
 
@@ -80,7 +79,7 @@ async fn follow_advice(server: &PostgresServer, url: &str) -> String {
 #[ignore = "needs PostgreSQL"]
 async fn both_recipes_of_the_guide_create_and_migrate_the_tables() {
     let by_hand = block(GUIDE, "# Migrate by hand", 1);
-    let with_tool = block(REFERENCE, "# Use your own migration tool", 0);
+    let with_tool = block(GUIDE, "# Use your own migration tool", 0);
     for recipe in [by_hand, with_tool] {
         let server = start().await;
         let shop = url_of(&server, "shop");

@@ -1,4 +1,4 @@
-//! The code of `docs/guide/lists.md`, with a file and with PostgreSQL.
+//! The lists of `docs/guide/views.md`, with a file and with PostgreSQL.
 
 use futures_util::future::join_all;
 use noex::prelude::*;

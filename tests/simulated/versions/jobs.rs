@@ -1,4 +1,4 @@
-//! The rules of `docs/guide/deploying-jobs.md`.
+//! The rules for jobs in `docs/guide/changing-messages.md`.
 
 use std::time::Duration;
 

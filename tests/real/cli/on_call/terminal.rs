@@ -229,7 +229,7 @@ async fn contract_c84_the_program_does_each_task_while_a_node_uses_the_database(
     retries_one_group(&url).await;
     has_retried_and_erased(&shop).await;
 
-    let guide = include_str!("../../../../docs/guide/jobs-in-detail.md");
+    let guide = include_str!("../../../../docs/guide/life-of-a-job.md");
     let query = guide.split_once("```sql").unwrap().1;
     let query = query.split_once(" > 60000;").unwrap().0;
     let query = query.replace("'order'", "'sale'");

@@ -1,4 +1,4 @@
-//! The program of `docs/guide/many-receivers.md`. Its test is too slow for a doc test.
+//! "Many receivers" in `docs/guide/recipes.md`. Its test is too slow for a doc test.
 
 use noex::store::Store;
 use noex::testing::{crash_at_each_commit, quiet};

@@ -1,4 +1,4 @@
-//! The code of the recipes in `docs/guide/README.md`.
+//! The code of the recipes in `docs/guide/recipes.md` and other pages of the guide.
 
 mod approval;
 mod budget;
