@@ -96,7 +96,7 @@ function textInBook(page, { parts, pages, listings }) {
   let text = read(page.path);
   if (page.path === INDEX) {
     // The sidebar has the lists of the index.
-    text = text.split('\n## ')[0].replace('the API', '[the API](api.md)');
+    text = text.split('\n## ')[0].replace('API documentation', '[API documentation](api.md)');
   }
 
   const codeOrLink = /```.*?```|`[^`]*`|\]\(([^):#]+)(#[^)]*)?\)/gs;

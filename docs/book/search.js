@@ -120,7 +120,7 @@
   // Each of these is also written as one word.
   const COMPOUNDS = /\b(time|back|fail|pub|shut|roll)[- ](out|off|over|sub|down|back|pressure|zone)/g;
   // A page about a task goes before these, which mention everything.
-  const SECONDARY = /^(upgrading-|comparison|coming-from-|deploy-monitoring)|-in-detail|\.cs\./;
+  const SECONDARY = /^(comparison|coming-from-|deploy-monitoring)|\.cs\./;
 
   const HEADING_WEIGHT = 4;
   const SECONDARY_WEIGHT = 0.7;
