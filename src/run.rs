@@ -33,7 +33,7 @@ const INTERRUPTED_START_TIMEOUT: Duration = Duration::from_secs(1);
 const DEFAULT_WORKERS_MIN: usize = 2;
 
 /// After how many tasks a busy worker polls its sockets and timers. With tokio's default of 61, they
-/// would wait for 12 ms of time slices. See `docs/design/pauses.md`.
+/// would wait for 12 ms of time slices. See `docs/design/cores.md`.
 const EVENT_INTERVAL: u32 = 16;
 
 /// Spawns a task that belongs to the current node.

@@ -1,5 +1,5 @@
 //! How long work lets other tasks run. Time slices depend on tokio's clock, so none ends while that
-//! clock is paused, and seeded tests keep their order. See `docs/design/pauses.md`.
+//! clock is paused, and seeded tests keep their order. See `docs/design/cores.md`.
 
 use std::future::poll_fn;
 use std::task::Poll;

@@ -19,6 +19,10 @@
 //! files and databases through [`backend`].
 //!
 //! The modules are layers, listed from the bottom up. Each module only imports from earlier ones.
+//!
+//! Records are above messages, receipts, logs and jobs, because one commit has rows of all of them.
+//! Conflicts are below records and jobs, because a start must ask whether another store or another
+//! side runs its server.
 
 #[doc(hidden)]
 pub mod backend;

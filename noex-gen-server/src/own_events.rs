@@ -1,4 +1,20 @@
 //! `HasEvents`: a server that waits for events in its own state, beside its mailbox.
+//!
+//! For events, `GenServer` has neither an associated type, which could have no default, nor a
+//! method, which could hide one of the user's. The constant `OWN_EVENTS` holds the function that
+//! spawns the server instead. That function instantiates the message loop with another `Events`
+//! type (`run/events.rs`), so other servers contain none of its code.
+//!
+//! The event type is a parameter of `HasEvents<E>`, because a public server with a private
+//! associated type would not compile.
+//!
+//! There is no callback for acknowledgements. A task of `cx.spawn` already starts after the commit,
+//! can await a broker's client, and delays a move until it has finished. A callback would run the
+//! user's code in the task that writes for all servers. A cast to the server itself would fill its
+//! mailbox, because up to 32 events pass for each message.
+//!
+//! There is no guard that closes the mailbox either. A handler that awaits the sources has the same
+//! effect, and needs no rules for what a stop or a timer does behind a closed guard.
 
 use std::fmt;
 

@@ -2,6 +2,14 @@
 //!
 //! The server starts them again on its next node, which fails while their names are taken. So its
 //! handover waits for them.
+//!
+//! The wait ends after 3 s and kills nothing, so a child that hangs can't use up the shutdown, and
+//! a slow one keeps its `terminate`. It also ends when the node kills its busy servers.
+//!
+//! The next holder would keep a child's call to the waiting key until that key arrives. So the call
+//! of an owned child fails with `Deadlock`, and that of a linked child ends the wait for this
+//! child. The wait does not see a linked child's call that was sent before it began, or that goes
+//! to a distributed child. Such a call is answered after the 3 s.
 #![cfg_attr(
     not(feature = "entities"),
     expect(dead_code, reason = "distributed children only need a part of this")

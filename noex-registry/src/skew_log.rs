@@ -1,4 +1,8 @@
 //! `SkewLog`: warns if the wall clock of another node is far ahead of this node's.
+//!
+//! A node logs `clock_skew` if a message was sent more than 10 s after it arrived, by the two wall
+//! clocks. A slow link or a pause can only hide that, so there are no false alarms and no further
+//! messages. Only the node that is behind logs it.
 
 use std::time::Duration;
 

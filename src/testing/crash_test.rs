@@ -1,4 +1,7 @@
 //! `crash_at_each_commit`: runs a scenario with a crash before and after each of its commits.
+//!
+//! It doesn't reuse the run loop of `explore`: its closures need not be `Sync`, it continues after
+//! a handler panics, and `NOEX_CRASH_AT` counts batches of commits, which are not sites.
 
 use std::any::Any;
 use std::convert::Infallible;

@@ -4,6 +4,9 @@
 //! Both nodes write a frame to both connections in the shorter one of their heartbeat intervals. A
 //! lane is written on the application's runtime, which may be too busy for that. The frames on the
 //! control connection then say so, and the peer keeps waiting.
+//!
+//! TCP alone can't replace keep-alive frames: its probes don't pass a proxy, and its timeout for
+//! data also closes the lane of a receiver that is only busy.
 
 use std::io::ErrorKind;
 use std::sync::atomic::{AtomicBool, Ordering};

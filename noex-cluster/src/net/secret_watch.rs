@@ -1,4 +1,8 @@
 //! `SecretWatch`: reads the secret file regularly, and applies its changes.
+//!
+//! The file of secrets is polled, because secrets in containers are usually replaced by swapping a
+//! symbolic link, without a notification. Sessions stay open when the secret changes. Closing them
+//! would break calls, links and monitors of members that have done nothing wrong.
 
 use std::path::{Path, PathBuf};
 use std::sync::Weak;

@@ -8,6 +8,10 @@
 //! A node confirms that a handle has arrived by reporting a move to itself. Until then, the call
 //! also depends on the node that has sent the handle. If that node leaves the cluster first, the
 //! handle is *adrift*: it may still arrive, or it may have been lost.
+//!
+//! A node that forwards a handle is not responsible for the call, because the call would then fail
+//! with that node, although the next one could still answer. A handle that is adrift does not fail
+//! its call at once, because a goodbye can overtake a confirmation in any deployment.
 
 use super::CallError;
 use crate::codec::Payload;

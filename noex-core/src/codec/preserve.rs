@@ -2,6 +2,14 @@
 //!
 //! The program may not know all that the encoding contains, and may have made up values for new
 //! fields. The result must have both. `docs/design/versions.md` has the rules.
+//!
+//! A merged state is verified by loading it. If that gives another state, the row gets the first of
+//! these that loads as the right one: the stored bytes, the loaded state plus the unknown fields,
+//! or the loaded state alone. If none does, it gets the merged state, provided that this loads at
+//! all, and otherwise keeps its bytes.
+//!
+//! Writing only if two loads differ would not be enough: a default that comes from the clock or a
+//! setting can be the same in two loads, yet different tomorrow.
 
 use bytes::Bytes;
 

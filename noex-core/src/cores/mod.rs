@@ -1,5 +1,9 @@
 //! Types that keep the threads of a node from writing to the same cache lines.
 //!
+//! The five sharded maps of a node take 320 KiB with two workers, and 640 KiB with more. Maps with
+//! deferred reclamation don't fit, because they would free a process, and with it a node, at an
+//! unknown later time.
+//!
 //! `docs/design/cores.md` says where they are used, and why.
 
 mod padded;

@@ -1,4 +1,8 @@
 //! Pure: `Escaped`, a text that can't begin a new log line or control a terminal.
+//!
+//! A field that contains a control character is passed to `tracing` as a string, which text
+//! subscribers escape and JSON keeps exact. The default layer also escapes the lines and the spans
+//! of the program.
 
 use std::fmt::{self, Display, Write};
 

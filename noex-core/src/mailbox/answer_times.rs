@@ -1,4 +1,8 @@
 //! Pure: `AnswerTimes`, how long the latest calls took from their start to their reply.
+//!
+//! The estimate is the upper quartile of the last 16 calls, and zero before the third. With a lower
+//! one, the slow calls among many fast ones would all be late, and the maximum would follow each
+//! hiccup.
 
 use std::collections::VecDeque;
 use std::time::Duration;

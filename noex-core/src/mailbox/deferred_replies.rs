@@ -2,6 +2,15 @@
 //!
 //! Such a reply may wait for work, as in a task, or be held on purpose, as in a long poll. So its
 //! time only counts for calls of its own kind, and only after the mailbox has made one of them late.
+//!
+//! One call of each kind is timed at a time. After each message, the server checks whether that
+//! call's reply handle still exists. So sending a reply reads no clock, and a reply after the
+//! deadline is measured too.
+//!
+//! A task that takes more than half of the timeout is taken for a long poll, so a storm of such
+//! calls can last. A long poll is taken for work if it waits in the mailbox for that long, and is
+//! then answered late. While prompt calls alone overload a server, they leave too little time for
+//! deferred replies with the same timeout.
 
 use std::time::Duration;
 

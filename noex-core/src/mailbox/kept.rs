@@ -1,6 +1,10 @@
 //! Passes a supervised child's messages to its next process, and tracks those that it sent itself.
 //!
-//! The rules are in `docs/design/kept-mailboxes.md`.
+//! The restart rules only excuse a crash in the message of another process. Otherwise, a child that
+//! fails on a cast from its own `init` would restart in a hot loop. So after a restart, its mailbox
+//! records the positions of the messages that come from the child, its tasks and its linked
+//! children, and the handover carries them along. A mark in the message would make the messages of
+//! all servers larger.
 
 use std::mem;
 use std::num::NonZeroUsize;

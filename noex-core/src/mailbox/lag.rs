@@ -2,6 +2,14 @@
 //!
 //! Calls are handled in order. Under overload, each would begin just before its deadline, and its
 //! reply would be late. `docs/design/overload.md` has the reasons for the rules.
+//!
+//! Refused calls are not measured, so a wrong estimate could refuse a whole backlog. After three
+//! refusals in a row, a call therefore runs as a *probe*, which can disprove the estimates. Probes
+//! are 16 answers apart, because more of them would remove the margin.
+//!
+//! A refusal on arrival also needs a real wait in the last 5 to 10 s that supports it. Otherwise
+//! cheap calls would be counted at the pace of slow ones, and once they are refused, only slow
+//! calls would be measured.
 
 use std::time::Duration;
 

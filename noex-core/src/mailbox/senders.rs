@@ -8,6 +8,10 @@
 //!
 //! If a woken sender does not come, all senders are *released*. A released sender is in neither
 //! state, and may take any free place.
+//!
+//! A woken sender queues its message itself, so that a cancelled `cast_wait` is never sent. The
+//! release is for a future that is kept but not polled, such as one in a `buffered` stream, which
+//! would otherwise close a small mailbox to all other senders.
 
 use std::task::Waker;
 

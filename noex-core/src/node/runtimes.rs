@@ -1,5 +1,8 @@
 //! The nodes of each tokio runtime and the default node, for code that belongs to no process and
 //! has entered no node.
+//!
+//! A plain task has to ask tokio for its runtime each time. A task can enter another runtime at any
+//! time, and a library with its own runtime would otherwise sometimes reach the program's servers.
 
 use std::cell::RefCell;
 use std::ptr;

@@ -1,6 +1,11 @@
 //! The memory of this process, and of its container or machine, in bytes.
 //!
 //! The sizes come from `/proc` and `/sys`, so they are unknown on systems other than Linux.
+//!
+//! A process counts with its swap, and without the pages of mapped files, which the kernel can
+//! drop. `/proc/self/status` stays open, so that it can be read while clients hold all file
+//! descriptors. The total is the lowest limit of all visible cgroups, because a parent can have the
+//! limit.
 
 use std::fs::{self, File};
 use std::io::{self, Seek};

@@ -1,6 +1,12 @@
 //! `KeptMailbox`: the messages and local names of a supervised child, between its processes.
 //!
-//! The rules are in `docs/design/kept-mailboxes.md`.
+//! A child hands its mailbox over only if its restart policy may restart it. That way, a finished
+//! child's name is free by the time its exit is reported.
+//!
+//! An idle child of a `DynamicSupervisor` has no `KeptMailbox` until it ends or is stopped: the
+//! supervisor *parks* it after the start. The child's process type says that it has to create one.
+//!
+//! The rules are in `docs/design/exits.md`.
 
 use std::any::Any;
 use std::fmt;

@@ -1,4 +1,18 @@
 //! `Overdue`: an owner is killed at its time limit, and its children get one more second.
+//!
+//! The owner only kills the child that it is waiting for, and stops the older ones in that second.
+//! Reserving that second within the limit would kill a slow child that stops in time. The second
+//! also goes to the linked owners below the overdue process, because the node often kills a
+//! supervisor just before that reaches the limit of its child.
+//!
+//! A child that was asked to stop less than a second ago is only killed once it has had a second,
+//! because it has not caused the delay. While a node stops, a supervisor doesn't wait for that
+//! second, because its older children may need the time. The node waits for it before its next
+//! root, if it has time to spare, and again at the end.
+//!
+//! There is no such second where it would take time from others: when an owner kills one of its
+//! children, and when noex needs a process gone, such as for the last moves of a handover or after
+//! a lost lease. These kills use `end_process`, which also ends a second that has begun.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! `OwnedChildren`: the children that a process stops before its exit is announced.
 //!
-//! The rules are in `docs/design/owned-children.md`.
+//! The rules are in `docs/design/exits.md`.
 
 use std::sync::Arc;
 use std::time::Duration;

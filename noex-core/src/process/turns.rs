@@ -1,6 +1,16 @@
 //! Pure: `Turns` decides whether a server looks at its own events or at its mailbox first.
 //!
-//! The rules are explained in `docs/design/own-events.md`.
+//! Events come first, up to 32 in a row. One request can cause several events, which would pile up
+//! with strict turns, and a stop token must overtake the queue. With `mailbox_first`, messages come
+//! first in the same way.
+//!
+//! A handler that waits, or the end of a time slice, ends the run of events. After a slow event,
+//! messages get as much time as it took, because one message for each event can't keep up. A pause
+//! never skips the turn of the events, so slow messages can't starve them.
+//!
+//! A side that finds no budget of tokio keeps its turn, because a budget that always runs out at
+//! the same point would starve that side. But a wait that spends the whole budget without an event
+//! loses its turn, or a filter on a busy source would starve the mailbox.
 
 use std::time::Duration;
 

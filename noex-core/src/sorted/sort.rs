@@ -1,4 +1,8 @@
 //! Pure: a stable sort that is compiled once, because it sorts indexes instead of items.
+//!
+//! These functions allocate unless the items are already in order, so code that runs for each
+//! message keeps std's sort. Collecting into a `BTreeMap` also compiles a sort, which
+//! `sorted::inserted` avoids.
 
 use std::cmp::Ordering;
 

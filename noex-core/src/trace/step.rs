@@ -1,4 +1,7 @@
 //! Pure: `Step`, the ways in which a trace goes on, and where it ends.
+//!
+//! Counting the steps of a trace bounds each kind of loop, also one through several servers or the
+//! store, which a rule for timers alone would not.
 
 /// The most steps in a row. Without a limit, a server that keeps casting to itself, or setting its
 /// timer again, would stay in one trace for ever.

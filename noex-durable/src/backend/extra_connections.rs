@@ -1,5 +1,5 @@
 //! `ExtraConnections`: lets a backend work on several batches in parallel. This is not part of the
-//! public API. `docs/design/parallel-batches.md` has the rules.
+//! public API. `docs/design/postgresql.md` has the rules.
 
 use std::collections::BTreeSet;
 use std::pin::Pin;

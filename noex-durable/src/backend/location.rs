@@ -1,4 +1,11 @@
 //! `Location`: where a node has last renewed its lease.
+//!
+//! A location also says which hosts refuse the node's logins. A *refusal* is a wrong password, a
+//! user that is missing or may not connect, a rule of `pg_hba.conf`, the same answers from a
+//! pooler, or a certificate that either side rejects. A server that is full, starting or silent
+//! doesn't refuse. A refusal only counts until the next login at that host begins, so it does not
+//! last through an outage. The name of the database comes from the server, with each renewal,
+//! because a pooler can map one name to any database.
 
 use std::collections::BTreeSet;
 

@@ -2,6 +2,11 @@
 //!
 //! There is no limit until a request has timed out, or callers have waited in vain. After that, the
 //! limit follows the measured times, until it no longer limits anything.
+//!
+//! A request then aims at 500 ms, so that a call doesn't wait long for the commits of others. Only
+//! its duration shows that a request has timed out, because behind a pooler, a timeout is just a
+//! missing answer. Other failures change no size, and neither does a request that is only slow:
+//! each further one costs a round trip, so a burst that fits its timeout could fail.
 
 use std::time::Duration;
 

@@ -3,6 +3,15 @@
 //!
 //! A remnant is a trim under a hash of the server's key. A commit that deletes a state and trims its
 //! log also raises its remnant to that number. No purge removes it.
+//!
+//! # Rejected alternatives
+//!
+//! - A minimum entry number for each type, or for each bucket of keys. A new key's log would start
+//!   at a number that depends on other keys, and its followers would get an error.
+//! - Numbers from a clock, or with the entity's incarnation in their high bits. No log would start
+//!   at 1, and browsers round numbers above 2⁵³.
+//! - Keeping the trim row. The key of an erased person would stay in the store.
+//! - Remnants that expire. The same entries would be skipped, only later.
 
 use super::interface::Key;
 use super::layouts::{byte, remnant_layout};

@@ -1,5 +1,9 @@
 //! Where a store keeps the shapes that each protocol has had. The rows have the kind of claims, so no
 //! release lists them as states.
+//!
+//! Each protocol has its own row, so that one damaged byte can't lose all shapes. The shape is not
+//! in each state, because each write would pay for it, and a changed key never finds the row that
+//! would show it.
 
 use super::pages::Rows;
 use super::{CLAIMS, Key, Scan, StateInfo, StoreError};

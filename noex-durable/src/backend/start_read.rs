@@ -1,4 +1,8 @@
 //! `StartRead`: the auxiliary rows that a starting server reads together with its state.
+//!
+//! They are read in one statement, because parallel reads could return older data than the state.
+//! If that statement fails, only the states are read, so that a locked log keeps no server from
+//! starting.
 #![expect(clippy::exhaustive_structs, reason = "only noex-store uses them")]
 
 use std::collections::BTreeSet;

@@ -1,8 +1,13 @@
 //! Pure: the stored form of a parked row that has *trials*, which are its hourly attempts.
 //!
-//! Such a row is an ordinary failed one, whose `due` is its next trial. Only a mark before its error
-//! makes it count as parked. So a trial needs no scan, and [`NextAttempt::PARKED`] always means that
-//! a row waits for an operator. `docs/design/trials.md` has the rules.
+//! Such a row is an ordinary failed one, whose `due` is its next trial. Only a mark before its
+//! error makes it count as parked. So a trial needs no scan, and [`NextAttempt::PARKED`] always
+//! means that a row waits for an operator. `docs/design/auxiliary-rows.md` has the rules.
+//!
+//! A cause that begins with the mark is stored with a space before it, so that the text of a user's
+//! error can't park a row. The mark stays during a trial, so that the alert does not end each hour.
+//! Release 0.1.9 shows the mark as a part of the error, and counts the row as one that waits for a
+//! retry.
 
 use std::sync::Arc;
 

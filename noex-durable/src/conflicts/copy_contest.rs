@@ -1,4 +1,7 @@
 //! The [`Contest`] between a node on a store and a node on its copy.
+//!
+//! A node that finds a copy checks all its peers, and contests each subject for which it is ready.
+//! Otherwise a standby on the copy would take the name that its neighbour has lost.
 
 use noex_core::{Creation, EventKind, LocalNode, report};
 

@@ -1,7 +1,16 @@
 //! `Joiner`: joins the nodes in the roster that belong in the cluster of this one.
 //!
 //! One task reads the roster and dials. The start of a host or a server asks it for a new reading,
-//! and waits until the rivals have joined. `docs/design/joining-by-the-store.md` has the reasons.
+//! and waits until the rivals have joined.
+//!
+//! A start waits for `join_timeout` at most. Only then is its host compared with other sides of a
+//! partition, or two new nodes would end the servers of the one that runs.
+//!
+//! Write access to the store must not be enough to join. So an ID is parsed like a seed, and the
+//! handshake needs the secret. A node without one only dials loopback, unless it is `insecure`. The
+//! dial ends if another run answers, which may have taken over the port of a crashed node.
+//!
+//! A former member is no rival, so the store does not undo a `disconnect`.
 
 use std::convert::Infallible;
 use std::fmt;

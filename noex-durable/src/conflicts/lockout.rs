@@ -1,7 +1,21 @@
 //! Pure: the proofs that a node which can't renew its lease uses this store, and not a copy.
 //!
 //! That node can't take part in a [`Proof`](super::proof::Proof), so it reports the [`Location`] of
-//! its last renewal instead. `docs/design/store-copies.md` has the argument.
+//! its last renewal instead.
+//!
+//! The database and the schema must have the same names for both nodes, and one of these must hold:
+//!
+//! - Their servers have the same start time, to the microsecond. A snapshot or a promoted standby
+//!   has its own.
+//! - Both addresses list the same hosts, the host that the new node uses refuses the old node's
+//!   logins, and the store has the old node's last renewal. An address such as `localhost` can lead
+//!   to a copy on another machine, and a snapshot of a crashed server has the last renewal, so all
+//!   three are needed.
+//!
+//! A new host only takes items on these proofs if every running host is accepted. One host without
+//! a lease could otherwise vouch for a former primary, while the others have moved on. A new node
+//! waits if the server has restarted, and the last renewals were removed by a node that has never
+//! dealt with the old ones.
 
 use crate::backend::{Beat, Location};
 

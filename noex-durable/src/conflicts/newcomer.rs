@@ -2,6 +2,9 @@
 //!
 //! A *stranger* has a lease and this node's cluster name, but has never connected. It only writes
 //! its side after it has noticed this node. Until then, this node must not report that it is ready.
+//!
+//! A node that restarts after a crash is therefore not ready until its old lease has expired, after
+//! 3 s. Its id does not identify the old run, because isolated containers can all have the same id.
 
 use noex_core::sorted::SortedMap;
 

@@ -1,7 +1,7 @@
 //! Pure: `Proof`, which tells whether a node with the same store id uses this store or a copy.
 //!
-//! In each *round*, the two nodes name their leases, and each looks for the other's lease in its own
-//! store. `docs/design/store-copies.md` has the argument.
+//! In each *round*, the two nodes name their leases, and each looks for the other's lease in its
+//! own store. `docs/design/which-store.md` has the argument.
 
 use serde::{Deserialize, Serialize};
 

@@ -3,6 +3,10 @@
 //! A *stranger* has a lease and the cluster name of this node, but has never been in its cluster. A
 //! *rival* is a stranger that this node has to join. It is only dialled after its lease was seen being
 //! renewed, because in a copy of a store, the roster lists the nodes of the original.
+//!
+//! Without seeds, the rivals are the strangers with the same durable host, or with the claim of one
+//! of its items. If all strangers were joined, programs that share a store would begin to share
+//! their names.
 
 use noex_core::Creation;
 use noex_core::sorted::{SortedMap, SortedSet};

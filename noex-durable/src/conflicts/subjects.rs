@@ -1,5 +1,13 @@
 //! Pure: `Subjects`, the durable servers that this node wants to run, and those that it refuses to
 //! run because another node has another store for them.
+//!
+//! A node calls the following servers only on nodes that use the same store, and all other servers
+//! on any node:
+//!
+//! - the types that it hosts;
+//! - the entity types that had states in its store when it opened the store;
+//! - the durable children of its distributed supervisors;
+//! - the `Global` names under which it runs a durable server, or has a child that stands by.
 
 use std::sync::Arc;
 

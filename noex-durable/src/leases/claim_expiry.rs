@@ -2,6 +2,15 @@
 //!
 //! The store purges a deleted row after a day, and its version with it. So one row, the *watermark*,
 //! is raised to that version first, and the next claim of the same child continues above it.
+//!
+//! A node first reserves a missing claim with the version that every node would choose, and then
+//! writes its epoch. Otherwise two nodes could read different watermarks, write consecutive
+//! versions, and both succeed. The reservation is marked, so that after a crash between the two
+//! writes, the next node also consults the watermark.
+//!
+//! A node relies on the version that it has released for only an hour, because the row may be
+//! purged later. A deletion replaces only the row that was read, so it can't free a claim that was
+//! taken again.
 
 use std::convert::Infallible;
 use std::time::Duration;

@@ -1,4 +1,9 @@
 //! Runs batches on the extra connections of a backend, while its main connection is busy.
+//!
+//! Overlapping batches keep the row of the lease locked, and a takeover can't wait for that lock:
+//! PostgreSQL lets new shared row locks pass a waiting exclusive one. With an advisory lock, or a
+//! lease row for each connection, a node of an earlier release would take over without waiting for
+//! the batches.
 
 use std::convert::Infallible;
 use std::future::{pending, poll_fn};

@@ -4,6 +4,9 @@
 //! is dropped if all its callers have left. That alone would let each load begin just before its
 //! deadline. So once a call has run out of time, the queue is *behind*, and also drops the loads
 //! whose calls can't be answered in time.
+//!
+//! The process then refuses its calls with `Full`, and ends as if it had moved. So the start does
+//! not count as failed, and a message that has just arrived is not lost.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

@@ -1,6 +1,10 @@
 //! Pure: `Spread`, which divides a queue of commits or loads among connections.
 //!
 //! Each request has a fixed cost, so a queue is only split if its parts still take some time.
+//!
+//! A batch gets an equal share of the items that are queued or in flight, or the first one would
+//! take all callers. Only connections that the queue has or can get count for that share, so a
+//! database that refuses extra connections still gets large batches.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

@@ -1,5 +1,11 @@
 //! Pure: the time from which a node computes stored times, and the time by which it purges rows.
 //! Both are counted from 1970.
+//!
+//! A file store only trusts its clock after 10 minutes, or a start with a wrong clock would remove
+//! all receipts before NTP corrects it. Until then, it purges by the time at which an earlier run
+//! wrote the most recently expired row. That time is stored in the row, because the expiry can come
+//! from a caller's clock. A program that always exits within 10 minutes thus keeps its receipts
+//! about twice as long as usual.
 
 use std::collections::VecDeque;
 use std::time::Duration;

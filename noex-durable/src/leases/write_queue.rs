@@ -1,4 +1,17 @@
 //! Pure: `WriteQueue`, the commits that wait for the next transaction.
+//!
+//! A commit can't be dropped, but commits of different keys have no order. Once a call has expired
+//! while it waited for a commit, the queue is *behind* until it runs empty. It then *puts off* each
+//! commit that only calls wait for, if these can't be answered in time. Otherwise each commit would
+//! be stored just after its caller has left.
+//!
+//! Commits that are put off fill each batch, and get at least a sixteenth of the commits. A new
+//! call, other work or the end of the server gives such a commit a place in the order again. A call
+//! whose commit is put off has run, and fails with `Timeout`.
+//!
+//! Serving the newest first would need no estimate. But callers in a loop never let the queue run
+//! empty, so after one stall, some of them would fail forever. Here, that only happens if they wait
+//! for about nine tenths of their timeout.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};

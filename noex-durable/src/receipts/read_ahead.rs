@@ -1,4 +1,7 @@
 //! Pure: `ReadAhead`, the receipts that were read for calls that are still in the mailbox.
+//!
+//! IDs with an unconfirmed receipt are skipped, and a new receipt invalidates what was read for its
+//! ID. So a retry never relies on a read from before the original call committed.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,11 @@
 //! `Birth`: when an entity was created, so that it drops the results of a deleted predecessor's jobs.
+//!
+//! The birth is only stored if the key has the version of a deleted state, which is kept for a day.
+//! It is a receipt under the key of the remnant, so it does not keep the key of an erased person,
+//! and expires after 30 days.
+//!
+//! A result without a stamp is delivered, because release 0.1.9 stores none. So is any result if
+//! the birth is missing or above the server's own stamp, as after a partial restore.
 
 use std::sync::Weak;
 use std::sync::atomic::Ordering;

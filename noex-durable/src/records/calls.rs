@@ -1,4 +1,7 @@
 //! `Calls`: how a durable server handles a call with an id.
+//!
+//! After a panic or a rejected commit, the retry gets its own commit, so that a bad call can't use
+//! up the retries of a good one.
 
 use std::future::ready;
 use std::mem;

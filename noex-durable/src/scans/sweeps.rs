@@ -2,6 +2,10 @@
 //!
 //! A *sweep* lists the rows that are due in a range of time. Its cost depends only on the rows in
 //! that range, so a sweep over the last second is fast however many older rows wait.
+//!
+//! Without sweeps, a long pass would also delay the timers of running entities, which don't
+//! remember distant timers. Keeping the next timer in memory would cost a read at each start.
+//! Alarms need no sweeps, because a running server knows its alarm from its state.
 
 use std::collections::VecDeque;
 use std::mem;

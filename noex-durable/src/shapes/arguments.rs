@@ -4,6 +4,13 @@
 //! A release appends its parameters, and then itself. So a parameter that follows its entry has been
 //! added by a later release. It has removed those that precede its entry, except for those that the
 //! entry lists: the release that ran before it was waiting for these too.
+//!
+//! That list is fixed when the release first starts, and never has a parameter of the release
+//! itself. Otherwise an old node that restarts could keep a parameter from being removed.
+//!
+//! Senders don't record their parameters, because an old client would present a removed parameter
+//! as a new one. If any unknown argument made a message wait, removing a parameter would need a
+//! declaration.
 
 use noex_core::codec::arguments_of;
 use noex_gen_server::durable::Parameters;

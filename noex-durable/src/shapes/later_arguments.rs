@@ -1,4 +1,8 @@
 //! `LaterArguments`: decides whether a stored cast or a job waits for a later release.
+//!
+//! The check comes before the attempt is counted, which would cost two commits. A job waits like
+//! one that can't be decoded, but its function does not count as failing, so an ordinary deployment
+//! raises no alert.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;

@@ -1,5 +1,5 @@
 //! The shapes that the keys and states of each protocol have had, and the refusal of a program that
-//! would misread them. `docs/design/shape-record.md` has the rules.
+//! would misread them. `docs/design/versions.md` has the rules.
 
 mod shape_record;
 mod arguments;

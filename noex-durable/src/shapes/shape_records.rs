@@ -1,4 +1,9 @@
 //! `ShapeRecords`: a node's copies of the records, and the check before a type first starts.
+//!
+//! After each new lease, a node appends those of its shapes that are missing, so that a restore
+//! does not make the running release unknown. A row with a wrong checksum counts as empty, so that
+//! damage refuses no program. The types that run on one node under one protocol name count as one
+//! program, and are not compared with each other.
 
 use std::convert::Infallible;
 use std::sync::Arc;

@@ -1,5 +1,11 @@
 //! `OperatorNotice`: a row with which a tool tells the nodes what an operator has done. One of them
 //! logs it, and each ends the server of a state that is deleted.
+//!
+//! The notice of a deletion is written before the deletion, and stays for a minute, so an
+//! interrupted tool leaves no server that answers from the deleted state. A node only ends a server
+//! if it finds that deletion, and only once for each notice, so the next life of the key is safe.
+//! After five refused deletions, another notice keeps the server from starting for 2 s, because a
+//! busy server would win each race.
 
 use std::convert::Infallible;
 use std::future::pending;

@@ -1,6 +1,8 @@
 //! Reports the messages that nothing takes, and large backlogs. No server can do that: the receiver may
 //! not exist, not start, or hang. Each round also reports a clock that was ahead, and
 //! corrects its retries.
+//!
+//! Every 15 s, a round inspects the oldest due rows of the next 32 receivers of each kind.
 
 use std::convert::Infallible;
 use std::mem;

@@ -3,6 +3,11 @@
 //!
 //! A server may have a message in its memory, so only parked ones are removed. Others are parked
 //! first, and removed after every server has noticed that. `docs/design/store-tools.md` has the rules.
+//!
+//! Running jobs are selected in the first pass only, or the jobs that take their places would be
+//! removed too. A change remembers the IDs of the jobs that it has selected as running or retried,
+//! because they are neither once they are parked. The last round of a discard does not wait, so
+//! that it can remove a timer that keeps setting itself.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,6 +2,13 @@
 //!
 //! The call is owned by its own waker, which its reply cell keeps until the reply arrives or the call
 //! times out. So it needs no task, and the sender needs no runtime.
+//!
+//! A stopping node waits for such calls. It waits once before it closes its entity tables, which
+//! resend the calls that come back from a move, and again afterwards. Both waits only use spare
+//! time. Surviving a crash would need a mark in the request, which older nodes would ignore. The
+//! sender can't tell a queued request from one whose reply handle a server keeps, possibly forever.
+//! So the waits end when no call has ended for 5 s, plus `NOEX_STOP_TIMEOUT`. That is the default
+//! timeout, so the node gives up no call that has it.
 
 use std::mem;
 use std::sync::Arc;

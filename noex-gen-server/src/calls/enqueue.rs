@@ -1,4 +1,11 @@
 //! Sends the request of a queued call. Like a cast, it is queued or refused immediately.
+//!
+//! The reply cell is opened without a caller. The sender is still free, so a call back to it is no
+//! deadlock. Each poll records the process that is waiting.
+//!
+//! A durable sender holds the request among its casts, because sending it at once would break the
+//! order. A handler that awaits its own held request could only time out, so the call fails
+//! immediately with `Deadlock`.
 
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;

@@ -1,4 +1,7 @@
 //! How the `cast_after` and `cast_when` of a call or a cast delay the idle stop of an entity.
+//!
+//! Work that a start, a timer or a result begins can repeat forever, and would keep each entity in
+//! memory.
 
 use std::time::Duration;
 

@@ -11,6 +11,11 @@
 //! | a cast | while a reply is owed and no task is awaited, if it is the first message and has arrived after the request to stop |
 //!
 //! Such a cast usually comes from a task or a helper, and has the answer to a call.
+//!
+//! Some work is not awaited, because it would delay each move: the reply to `until`, whose caller
+//! repeats it, and work that descends from a continuation of the start, which the next process
+//! begins again. Nor are the info messages in a backlog, which would overtake the casts of their
+//! senders. The movable workers of a tree share one deadline, so that their waits don't add up.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -4,6 +4,11 @@
 //! any work before its first message, or has clients, because that work may set them again.
 //!
 //! The cast has a protocol of its own, which a node of an older release drops.
+//!
+//! The next process decides whether they stay, because it can be of a new version that adds a
+//! continuation. Any continuation counts, because it may send a cast that sets the timer. A program
+//! that sets a timer again in another way, such as when a process sees the entity exit, gets one
+//! more cast.
 
 use std::any::Any;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};

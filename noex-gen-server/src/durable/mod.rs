@@ -8,6 +8,10 @@
 //! ```
 //!
 //! The public types here are those that a method of [`Context`](crate::Context) takes or returns.
+//!
+//! This crate keeps the inherent methods of `Context` and the types that they return, the encodings
+//! that need the type of the server, and the caller's side of a call with an ID. With extension
+//! traits for `Context`, programs that do not import the prelude would not compile.
 
 mod durability;
 mod keeper;

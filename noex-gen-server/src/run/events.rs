@@ -1,4 +1,16 @@
 //! `Events`: what a server waits for between two messages, besides its mailbox.
+//!
+//! A call that the `#[next]` future polls does not block the server, so it is part of no deadlock.
+//! A pool's worker counts as free while it handles an event, or workers with busy sources would
+//! never get a message.
+//!
+//! In a durable server, an event waits for room in the commit queue, so that a store outage can't
+//! fill the memory, and its handler ends with a commit. noex can't see whether the future waits for
+//! anything, so from its first wait on, the server counts as having a stream that never ends. It
+//! therefore starts again after a move.
+//!
+//! Events don't count as handled messages, or each restart would reset the backoff. A request to
+//! move counts as a queued stop, so that slow events don't delay the backlog before it.
 
 use std::future::poll_fn;
 use std::marker::PhantomData;

@@ -1,5 +1,19 @@
-//! Finds the `cast_after` statements whose timers can move with the state. The rules, and their
-//! reasons, are in `docs/design/open-work.md`.
+//! Finds the `cast_after` statements whose timers can move with the state.
+//!
+//! A statement is marked if it drops the `TimerRef`. A skipped field with that reference would be
+//! empty after the move, so the timer could not be cancelled.
+//!
+//! A timer must not be one round of a loop: if a skipped flag guards the loop, each move adds
+//! another one. So these must hold too:
+//!
+//! - The timer's handler does not pass on its context, makes no reference to its own type, and
+//!   begins no task and no unmarked timer.
+//! - Unless a call sets the timer, its handler calls no free function, which could cast to the
+//!   server.
+//! - No function that makes a reference to its own type calls the handler that sets the timer.
+//!
+//! A branch, a loop, a `?` or a helper method makes no difference, or a reservation that is checked
+//! first would never expire.
 
 use proc_macro2::{Delimiter, Group, Ident, TokenStream, TokenTree};
 use quote::quote;

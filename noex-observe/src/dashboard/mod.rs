@@ -7,7 +7,7 @@
 //! serving node:  its own report, and those of other nodes ──► Moment ──► JSON
 //! ```
 //!
-//! Each module imports only those before it. `docs/design/dashboard.md` explains the design.
+//! Each module imports only those before it. `docs/design/observing.md` explains the design.
 //!
 //! # Adding a view
 //!

@@ -3,6 +3,10 @@
 //! Each start has two steps. [`History::delay`] holds back a child that may have made its last node
 //! crash. Only if there is no delay does the host run the program's closure, which may itself abort
 //! the node. [`History::gate`] then applies the at-most-once rule to the resulting spec.
+//!
+//! A host that claims such a child before the chosen host does hands it over. Any other host that
+//! gets the child removes it, but only with the claim in the store and the coordinator's
+//! permission, or a host that is cut off would remove the children of the larger side.
 
 use std::mem::take;
 

@@ -2,6 +2,13 @@
 //!
 //! Each child counts the nodes that were lost under it. Children with the same count are dealt out
 //! to different hosts, until only the culprit has been on all of those nodes.
+//!
+//! From a count of 3, a child only waits if no other child of its lost node has as high a count.
+//! Otherwise one late abort would delay most healthy children. The last host is more careful,
+//! because the list would be lost with it.
+//!
+//! The count is a field of its own in the claim. With a longer probation instead, hosts without the
+//! option would delay healthy children.
 
 use std::cmp::Reverse;
 use std::time::Duration;

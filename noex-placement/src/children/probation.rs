@@ -1,5 +1,9 @@
 //! How a host delays a dynamic child that may have made its last node crash. The child's
 //! [`History`](super::history::History) decides, and this file has the claims and the timers.
+//!
+//! When a host starts a delayed suspect, it resets the loss counts of the suspects that have
+//! already completed `init` there. Otherwise, the delays of innocent children would grow along with
+//! the culprit's.
 
 use std::hash::BuildHasher;
 use std::mem::take;

@@ -3,6 +3,9 @@
 //! What has a holder goes there. The rest goes to a *caretaker*: a node that stays and uses the same
 //! entities. Then the courier tells all nodes that know it to send nothing more. A courier that has
 //! only made calls waits for no other node.
+//!
+//! Each route keeps its first choice between holder and caretaker, so that its messages stay in
+//! order. No courier waits for a wake-up, or counts one as a dropped cast.
 
 use std::future::pending;
 use std::pin::Pin;

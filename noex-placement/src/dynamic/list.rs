@@ -1,4 +1,8 @@
 //! Pure: `List`, the ids and the encoded arguments of the children of a dynamic supervisor.
+//!
+//! A page is limited to a quarter of `message_size_max`, so that a merged page still fits into a
+//! message. The limit only applies to starts, because a merge must drop no child. Hidden entries
+//! count towards it, and are removed when a start needs room, or their run is forgotten.
 
 use std::sync::Arc;
 use std::time::Duration;

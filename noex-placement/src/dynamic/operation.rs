@@ -1,4 +1,9 @@
 //! `Operation`: the calls with which a client carries out one request.
+//!
+//! The caller of `terminate_child` waits for the child's exit itself, by asking each host, so that
+//! one slow child holds up no other request. `child` asks the child's host for its pid, because the
+//! caller's registry can be outdated right after a start. It only uses that registry if the host
+//! doesn't answer in 1 s.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

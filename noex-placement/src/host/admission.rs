@@ -2,6 +2,11 @@
 //!
 //! A new host takes no items until a running one is proven to have the same store. Running hosts can
 //! also meet later, so requests and offers between two hosts wait for their own proof.
+//!
+//! An offer only waits at its sender, and a receiver without the proof refuses it. Otherwise the
+//! refusal of a stale offer could count for the next one, whose messages would run twice. A host
+//! that stops while it is cut off from the store passes its last messages even to an unproven
+//! successor, because they would be lost for certain.
 
 use std::sync::Arc;
 use std::time::Duration;

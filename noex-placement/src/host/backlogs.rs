@@ -2,6 +2,10 @@
 //!
 //! No server is asked to stop meanwhile. So the handlers can still call other entities and children,
 //! and a server that crashes starts again.
+//!
+//! The wait ends after 5 s without progress, and each further round needs fewer messages, so a
+//! server that hangs or casts to itself can't use up the stop. It includes the residents that are
+//! about to arrive, because they have already stopped for the move.
 
 use std::time::Duration;
 

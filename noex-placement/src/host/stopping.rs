@@ -1,4 +1,8 @@
 //! How the hosts of a node that stops are told to give their items away.
+//!
+//! Only a few hosts begin together, so that a call waits for the moves of a few types, and not of
+//! all. In return, the stop takes longer, and a handler that begins during the wait has up to 2 s
+//! less until the deadline.
 
 use std::pin::pin;
 use std::sync::Arc;

@@ -10,6 +10,15 @@
 //! | grows beyond seven eighths of it | falls, and falls steeply beyond the limit |
 //!
 //! The growth may be that of other memory. So a minimum of places is kept beside the active entities.
+//!
+//! Whenever raising the number of places makes the process grow, the growth is permanent, so
+//! regular attempts would fill any container. Growth therefore sets a *ceiling*, and the attempts
+//! to pass it back off from 10 s to 10 minutes.
+//!
+//! A burst of entities that are far larger than 4 MiB and than all earlier ones can exceed the
+//! limit before it is measured. Near the limit, few entities load at a time, which can slow small
+//! entities with a distant store. After hours at its limit, a node only notices that its entities
+//! have become smaller when keys wait for busy ones.
 
 use std::time::{Duration, Instant};
 

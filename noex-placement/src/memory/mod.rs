@@ -8,8 +8,8 @@
 //!     └────────── start this key; stop an idle entity ─────┘
 //! ```
 //!
-//! This module reaches the tables only through the trait [`EntityType`].
-//! `docs/design/memory-limit.md` has the reasons.
+//! This module reaches the tables only through the trait [`EntityType`]. `docs/design/overload.md`
+//! has the reasons.
 #![cfg_attr(
     not(feature = "entities"),
     expect(dead_code, unused_imports, reason = "only entities wait for memory")

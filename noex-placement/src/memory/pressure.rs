@@ -2,6 +2,9 @@
 //!
 //! Stopping an idle entity costs a load. Stopping an active one ends its timers, tasks and streams
 //! until its next message, so that needs more evidence.
+//!
+//! The measurement can't tell whose memory has grown. Active entities are not spared for good,
+//! because their own growth looks the same as any other.
 
 use std::time::{Duration, Instant};
 

@@ -1,5 +1,10 @@
 //! `Watch`: the task that measures the memory of a node, starts the keys that wait, and stops idle
 //! entities.
+//!
+//! A load counts for as long as it takes, or the loads would pile up while the store is away, and
+//! end together. An entity that waits in `init` is no load, so that slow calls there don't keep all
+//! other entities from starting. A host that stops first lets its waiting keys start, so that their
+//! casts are not dropped.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;

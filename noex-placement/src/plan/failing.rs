@@ -1,4 +1,8 @@
 //! Pure: `Failing`, where an item moves if its server keeps failing on this host.
+//!
+//! The move is an ordinary offer, so the mailbox moves too. A tree only moves once its top
+//! supervisor gives up, because no node can tell whether a worker's failure is its own fault, and
+//! each move would restart the healthy workers.
 
 use std::cmp::Reverse;
 use std::sync::Arc;

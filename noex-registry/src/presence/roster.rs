@@ -1,4 +1,8 @@
 //! Pure: `Roster`, the values of one group's members, and which of them have changed last.
+//!
+//! A roster lists its latest changes, at most as many as it has members. A watcher reads that list
+//! in its own task, or compares all members if it is further behind. A queue for each watcher would
+//! make each change visit all watchers under the registry's lock.
 
 use std::collections::VecDeque;
 

@@ -3,6 +3,9 @@
 //! A decoded copy can be a hundred times as large as its bytes. So the oldest ones are dropped, and
 //! a listener that is far behind decodes its values again. The clones of a local publisher can hold
 //! more than their bytes, so each topic has some room in which they are *spared*.
+//!
+//! One listener decodes a value without a lock, and the tasks of the others wait. Copies don't
+//! count as unread bytes, or a listener of JSON would lose values far earlier.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};

@@ -7,7 +7,17 @@
 //!      └─► the Topic of this node
 //! ```
 //!
-//! `docs/design/publishing.md` has the rules and their reasons.
+//! The *relay* of a node has an *outbox* for each other node, which all groups share. It keeps each
+//! value there until that node has answered or is down.
+//!
+//! Names of groups hash into 4,096 *buckets*. A node joins the hidden group of a bucket for its
+//! first listener, and leaves a minute after the last one. So a node with listeners in thousands of
+//! groups also gets values that none of them wants.
+//!
+//! A *gap*, the notice that values were missed, travels through the outbox in place of those
+//! values, and reaches all groups of its bucket. A node queues one when it learns of a new listener
+//! to a bucket that it has published to. A value also becomes a gap if the commit of its durable
+//! handler is not confirmed.
 
 mod publish;
 mod listener;

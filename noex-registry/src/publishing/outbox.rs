@@ -3,6 +3,13 @@
 //! ```text
 //!   notices ─► queue ─► unanswered ── sent, and sent again if a probe shows a loss ──►
 //! ```
+//!
+//! About 1 MiB is on its way at a time, which is 20 MB/s at a round trip of 50 ms. A batch is not
+//! repeated after a timeout, because that would add load to a link that is only slow.
+//!
+//! A batch is no call, because stalled servers can use up the credit, and a node that drains
+//! refuses calls. No process receives the batches, because its mailbox would drop them when many
+//! nodes send at once.
 
 use std::collections::VecDeque;
 use std::mem;

@@ -1,4 +1,7 @@
 //! Pure: `Peers`, which decides what each other node gets, and when listeners have a gap.
+//!
+//! A node that is down is a gap for all listeners, unless it has sent a *farewell*. A node that
+//! rejoins gives all its own listeners a gap, because a publisher may have come and gone meanwhile.
 
 use std::collections::VecDeque;
 use std::mem;

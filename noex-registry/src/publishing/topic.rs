@@ -3,6 +3,12 @@
 //! Values have rising indices. Each listener has a *mark* at or shortly before its next value, and
 //! the values before the first mark are dropped. So no step takes longer with more listeners,
 //! except for waking them.
+//!
+//! Only age drops an unread value. If a node's unread values exceed the limit, the node drops each
+//! value that has been followed by a full limit's worth of bytes. So other readers can't shorten
+//! the time that a reader has. Topics under 1 % of the limit are spared, up to half of the limit in
+//! total. The search for old values only visits the topics that have changed or lose values, so its
+//! cost does not grow with the number of topics.
 
 #[cfg(test)]
 use std::cell::Cell;

@@ -1,4 +1,12 @@
 //! `Topics`: the groups that have listeners on this node, by their buckets.
+//!
+//! `listen` waits until all other nodes have confirmed a new bucket through their outboxes, so that
+//! the gap arrives before the listener exists. After 0.5 s it returns anyway, and the gap arrives
+//! later. A node that was too late is not waited for again until it has confirmed something. The
+//! first listener of a bucket opens a session with each node. Unused sessions close again.
+//!
+//! A listener has no entry in the registry, because a mass reconnect would flood the cluster. It
+//! has no process either, which would take sixty times the memory.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -2,6 +2,10 @@
 //!
 //! redb's own compaction blocks all requests, and only moves pages and shortens the file. It leaves
 //! the bytes of deleted states in free pages, and their keys in the inner pages of its trees.
+//!
+//! The new file is locked before the rename, so that a second node can't take it. The file records
+//! the lease up to which it has no deleted bytes, so a restart does not leave them there. A file
+//! with unknown tables is not compacted, because that would drop the tables of a later release.
 
 use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};

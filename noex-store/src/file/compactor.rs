@@ -1,4 +1,9 @@
 //! `Compactor`: decides when the file is compacted, and shares the thread with the requests.
+//!
+//! A compaction starts 5 s after a deletion, unless the previous one is too recent. Unless the disk
+//! has room for twice the file, the size of the new file is first estimated, so that a mostly empty
+//! file can shrink on a tight disk. Each step checks the reserve, because the file can grow
+//! meanwhile.
 
 use std::io;
 use std::time::Duration;

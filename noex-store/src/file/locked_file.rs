@@ -1,4 +1,8 @@
 //! `LockedFile`: creates, locks and opens the database file, and reopens it after an error.
+//!
+//! On a nearly full disk, a file is verified completely when it is opened. The node then punches
+//! holes where the verification has read nothing, but only if the file has no reader, whose
+//! snapshot that would destroy.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind};

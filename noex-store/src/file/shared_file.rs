@@ -3,6 +3,13 @@
 //!
 //! The node can't reuse any page while a snapshot is open, so each commit grows the file. A separate
 //! thread watches the disk, because the reader may be blocked, for example by a full pipe.
+//!
+//! A reader gives up when the file has grown by more than is still free, so that a compaction has
+//! room to undo the growth. Within the reserve, it only continues while it reads and the file does
+//! not grow, so that a full disk can still be backed up.
+//!
+//! Commits are not slowed instead, because every call would pay for a backup. A reader does not
+//! continue with a new snapshot, because a list would mix two moments.
 
 use std::fs::File;
 use std::ops::Bound;

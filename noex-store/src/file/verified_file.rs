@@ -1,6 +1,18 @@
 //! `VerifiedFile`: verifies each page that redb reads from the disk.
 //!
 //! redb itself verifies either the whole file when it opens it, or nothing.
+//!
+//! redb stores the checksum of a page in its parent. This type lies below redb, notes the checksums
+//! in each page that passes, and refuses a page that differs or is unknown. The checksums of rows
+//! are not enough: a damaged key or inner page would read as a missing row. This code does not know
+//! multimap tables, so a release that adds one must raise the schema version.
+//!
+//! A clean stop stores which pages are free, so the next start reads little. redb can store that
+//! with each commit (`quick_repair`), but each commit would then write about 0.1 MB more for each
+//! GB.
+//!
+//! One bit has no checksum: the one in redb's header that completes a commit. If it flips between a
+//! crash and the next start, the last commit is undone.
 
 use std::io::{self, ErrorKind};
 use std::ops::Bound;

@@ -1,4 +1,8 @@
 //! `Survey`: which clients of a store may host a type.
+//!
+//! A renewed lease without a row in the roster is a reason to refuse, because it can belong to a
+//! node without a network, which has idle entities. A lease that has expired is removed before the
+//! first deletion, so that a frozen node can't write its states again.
 
 use std::time::Duration;
 

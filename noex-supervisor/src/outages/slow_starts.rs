@@ -1,5 +1,8 @@
 //! `SlowStart`: a child whose `init` has been running for some time, in a table of its supervisor's
 //! node.
+//!
+//! A supervisor answers no calls while it waits for a start. A slow start is a warning and never a
+//! failure, because only the program knows how long an `init` may take.
 
 use std::pin::pin;
 use std::sync::Arc;

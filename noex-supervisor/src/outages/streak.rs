@@ -1,4 +1,7 @@
 //! Pure: `Streak`, the consecutive failures of one child on one node.
+//!
+//! A good run is measured from the end of `init`. An `init` that fails slowly would otherwise reset
+//! the count.
 
 use std::time::{Duration, Instant};
 

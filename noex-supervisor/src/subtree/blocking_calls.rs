@@ -3,6 +3,9 @@
 //!
 //! Such a cycle can close long after the call was sent, when a third process calls the caller. So a
 //! task checks repeatedly, for as long as the supervisor waits for a child.
+//!
+//! The search ends at another node, and at a task that is not a process. Such a call waits until
+//! its timeout.
 
 use std::mem;
 use std::sync::Arc;

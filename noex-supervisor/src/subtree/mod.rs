@@ -1,5 +1,5 @@
 //! The supervisors and workers below a distributed child, whose global names, mailboxes and states
-//! move with it. The rules are in `docs/design/nested-workers.md`.
+//! move with it. The rules are in `docs/design/handover.md`.
 
 mod names;
 mod branch;

@@ -1,4 +1,12 @@
 //! `Subtree`: the workers below a distributed child, and the messages and states that wait for them.
+//!
+//! A named worker is found by its name, because a new version can rearrange the tree, but its
+//! callers rely on the names. A movable worker without one is found by its protocol and the IDs
+//! above it. That only applies below static supervisors, because the numbered ID of a dynamic child
+//! would lead to the state of another one.
+//!
+//! If the tree fails to start, its workers leave their moved states here again. Otherwise one bad
+//! release or one failing sibling would cost all states.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;

@@ -1,5 +1,8 @@
 //! `Worker`: passes the global names, the messages and the state of a supervisor's child to and from
 //! its subtree.
+//!
+//! A worker without kept names handles its whole backlog before a move, because a local message may
+//! not be encodable, and a node of release 0.1.9 would drop the backlog.
 
 use std::future::Future;
 use std::mem;

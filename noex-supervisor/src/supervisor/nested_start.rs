@@ -10,6 +10,9 @@
 //! | any step while the supervisor empties kept mailboxes | its restart is due |
 //!
 //! Other strategies must stop the later children before a restart, so that restart waits.
+//!
+//! A stopping supervisor does not read its own mailbox, so separate tasks watch the earlier
+//! children.
 
 use std::collections::VecDeque;
 use std::mem;

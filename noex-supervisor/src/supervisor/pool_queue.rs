@@ -1,7 +1,20 @@
 //! `PoolQueue`: the process behind `NextFree`, which gives each message to a free worker.
 //!
 //! Its mailbox has the same type as those of the workers, so senders treat it like any server.
-//! `docs/design/ordered-calls.md` explains the design.
+//!
+//! A call that expires in the queue fails with `Full`. The queue marks the call's reply cell, and
+//! removes the mark before a worker gets the call. The caller reads the mark after the expiry, so
+//! this needs no timer. A call that is still in the queue's own mailbox has no mark, and reports
+//! `Timeout`.
+//!
+//! With a capacity, the queue still takes each message immediately, but only frees its place in the
+//! mailbox when a worker gets it. So backpressure, metrics and alerts are those of any mailbox.
+//! Without a capacity, the first 65,536 messages only appear in `pool_backlog.rs`, because counting
+//! them would raise alerts in programs that work.
+//!
+//! The queue is the newest child of the pool, so it stops first, while the workers can still handle
+//! the backlog. No worker is restarted meanwhile. With `OneForAll` and `RestForOne`, a restart
+//! stops the queue too, and so can be delayed by up to the shutdown time.
 
 use std::any::type_name;
 use std::collections::VecDeque;

@@ -1,4 +1,15 @@
 //! `RemoteChild`: chooses the node of a child, and asks that node's spawner to start it.
+//!
+//! If a node is unreachable or rejects the request, another one is chosen within the same attempt.
+//! A child's exit can arrive before its node is declared down, so separate attempts would exhaust
+//! the restart limit.
+//!
+//! The child is linked before `init`, and the request has no timeout. Otherwise the supervisor
+//! could give up on a slow `init`, which then succeeds as a second copy.
+//!
+//! The child has no local proxy, because `which_children` would return the proxy's pid, and killing
+//! the proxy would not wait for the child. A child without a node does not hold back later ones,
+//! because a node's boot would then depend on another node.
 
 use std::any::TypeId;
 use std::fmt;

@@ -5,6 +5,9 @@
 //! scenario itself runs on the *client*, a node without faults. Work on the client, after the last
 //! `quiet` or outside of the simulation passes whether it is correct or not. The hooks of a run
 //! tell its `Sight` what happens, and the search reports the spots at its end.
+//!
+//! Timers from the real clock are only detected, because starting the simulated clock at the real
+//! time would make tests depend on the date.
 
 use std::fmt;
 use std::time::Duration;

@@ -2,6 +2,9 @@
 //!
 //! serde does not reveal a skipped field. It shows when a server replies differently after a restart
 //! than in the run without faults, although it has handled the same messages.
+//!
+//! A lost timer or monitor is only hinted at if the server had one when it exited, and has not set
+//! one since.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::mem;

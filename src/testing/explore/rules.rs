@@ -1,5 +1,9 @@
 //! Pure: the rules of the guide for two versions, and which of them an error of a decoder points to.
 //! `tests/tidy` compares the quotations with their pages.
+//!
+//! Following the advice in a failure report must lead to a passing test. Giving a renamed field a
+//! default would lose its value, so the report suggests `#[serde(rename)]` first. Advice to raise
+//! the format comes with the rule for rollbacks, which the test enforces.
 
 use noex_core::explorer::Data;
 

@@ -2,6 +2,10 @@
 //!
 //! So nothing of a run outlives it, not even a task of a mock, and a run is the same whether or not
 //! others came before it.
+//!
+//! Keys map to eight slots on these threads, because claiming 1,024 would take most of a run. A run
+//! is abandoned after 15 minutes without rest during a fault, and faults of that length are
+//! skipped.
 
 use std::any::Any;
 use std::convert::Infallible;

@@ -3,6 +3,10 @@
 //! Each run that passes offers *candidates*: its own faults, and one more at a later site. They are
 //! sorted into classes, such as "lose the reply of the step `charge`", and the class that was tried
 //! least is next. So a rare site gets as many runs as one that a loop meets a thousand times.
+//!
+//! The length of an injected delay is not purely random. It is chosen to extend past one of the
+//! run's next *moments*: the times at which something happened or a timer would have fired. This
+//! finds a race whether the events are a second or an hour apart.
 
 use std::time::Duration;
 

@@ -1,4 +1,9 @@
 //! `Series`: the runs of a search that have the same hosts.
+//!
+//! `explore` keeps one `Series` of runs for each host layout, and alternates between the series. A
+//! test normally has one layout, or two with `.previous` (one per order of the versions).
+//! `also_with_one_host` adds a single-host layout. Each series has its own baseline run, because
+//! the sites differ between layouts.
 
 use noex_core::sorted::SortedSet;
 

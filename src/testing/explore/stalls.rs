@@ -1,4 +1,7 @@
 //! `Stalls`: the signs that a run makes no progress.
+//!
+//! All limits on a run are counts or simulated times, so a slow machine can't fail a test. A loop
+//! that never waits is stopped by unwinding from a hook.
 
 use std::time::Duration;
 

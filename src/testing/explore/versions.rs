@@ -1,4 +1,12 @@
 //! Pure: `Versions`, what has passed between the old and the new program, and which rules that breaks.
+//!
+//! A host keeps its version when it restarts. If old hosts came back upgraded, it would take two
+//! specific faults for an entity to meet the old code again.
+//!
+//! Data that a decoder rejects fails the run immediately, because a dropped cast would go
+//! unnoticed. Calls are the exception, because the caller may expect the error. A state with a
+//! higher format fails the run even if a newer host could take it, because after a real rollback,
+//! there would be none.
 
 use noex_core::CallError;
 use noex_core::explorer::Data;

@@ -1,4 +1,9 @@
 //! Pure: `Warnings`, the differences between two versions that fail no run, but may be mistakes.
+//!
+//! Dropping a field or an argument can be intentional, so it causes a timeline entry and a warning
+//! instead of failing the run. A renamed field with a default looks like an added field to the old
+//! version, and like a removed field to the new version. Recognizing the rename takes runs in both
+//! directions.
 
 use std::fmt;
 

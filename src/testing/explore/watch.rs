@@ -1,4 +1,8 @@
 //! `quiet`, and `Watch`, which decides when all work is done, and when it never will be.
+//!
+//! A scenario that does nothing but wait for 100,000 clock jumps may be stuck, or just in a long
+//! sleep. To find out which, `explore` advances the clock by years. If the scenario wakes up, the
+//! run is repeated with a higher limit.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -3,6 +3,9 @@
 //! A thread that waits for a socket goes to sleep, and waking it can take longer than a whole round
 //! trip on one host. So after the writer has answered the peer, it watches the socket for a moment.
 //! It does not yield in that time, because tokio wakes a second worker for each yield.
+//!
+//! The writer only spins while another worker is idle, and backs off unless two of three answers
+//! come in time. A spin delays other sockets of the runtime as a handler of that length does.
 
 use std::time::Duration;
 

@@ -9,6 +9,9 @@
 //! decides when to change the key, and the receiver refuses a key that was used for far too long.
 //! So no number is used twice with the same key, and a leaked key decrypts neither data that was
 //! sent under former keys nor the other direction.
+//!
+//! A new handshake within a session would protect it again after its keys have leaked, but both
+//! sides would have to agree on one moment in both directions.
 
 use std::fmt;
 use std::time::{Duration, Instant};

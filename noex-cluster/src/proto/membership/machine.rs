@@ -1,5 +1,9 @@
 //! Pure: `Machine`, the membership state machine. It passes each input to the responsible part
 //! (such as gossip or the failure detector), and that part's result to the other parts.
+//!
+//! There is no queue of events between the parts, because a part would then decide on an outdated
+//! table: one verdict can change the next, and the delay of a redial depends on whether the failed
+//! dial took the member down.
 
 use std::time::{Duration, Instant};
 

@@ -4,6 +4,10 @@
 //! [`ReplyCell::expire`] ends calls that time out or deadlock. Cells return to a
 //! [`pool`](super::pool), so a call needs no allocation, no reference count and no timer.
 //!
+//! A cell in an `Arc` with a mutex would be simpler, but each call would need an allocation,
+//! reference counts and locks. `SETTLED` and `ANSWERED` are two flags, because with one, the handle
+//! could take the waker from a cell that the caller has already returned to the pool.
+//!
 //! # State
 //!
 //! `ReplyCell::word` is an atomic `u64` with these flags:

@@ -2,6 +2,14 @@
 //!
 //! Each field belongs to a place in the state, and is forgotten at the first write that lacks this
 //! place. `docs/design/versions.md` has the rules.
+//!
+//! In a list or a set, the fields follow an element for as long as its loaded value doesn't change.
+//! Two elements of a set that differ only in the keys of a map, or in a field with
+//! `skip_serializing_if`, can exchange their fields. A state that has become empty keeps them,
+//! because a balance that drops to zero is no reset.
+//!
+//! If a state changes to a marked form, a carried integer stays an integer. The later release can't
+//! load it if its type expects text in that form, as `bitflags` does.
 
 use std::cell::LazyCell;
 

@@ -1,4 +1,9 @@
 //! Pure: finds the loaded entry or element that belongs to each earlier one.
+//!
+//! The merge matches changed set elements by their plain fields, or else by comparing all pairs.
+//! After 16 MiB of comparisons for one state, the remaining elements are matched by position. A
+//! store check can then wrongly report fields as dropped, and an unknown value can be attached to
+//! the wrong element or get lost.
 
 use std::borrow::Cow;
 use std::cell::Cell;

@@ -1,7 +1,7 @@
 //! Finds the shapes of a key type and a state type, and compares them with those of earlier
 //! programs. This module is not part of the public API.
 //!
-//! `docs/design/shapes.md` explains the rules.
+//! `docs/design/versions.md` explains the rules.
 
 mod description;
 mod shapes;

@@ -1,4 +1,19 @@
 //! `Probe`: finds the shape of a type without a value of it.
+//!
+//! The probe passes the usual decoder the start of a value, which ends just before the part in
+//! question. The type asks for an integer, a list or a struct with certain fields, and the decoder
+//! puts that request into its error. A search repeats this for each part.
+//!
+//! These parts are *unknown*:
+//!
+//! - a struct with `flatten`, the content of a tagged or untagged enum, and any type that calls
+//!   `deserialize_any`;
+//! - a part that panics, or replaces the decoder's error;
+//! - a part that follows one without a sample, and a struct with an aliased field that has no
+//!   sample;
+//! - the parts below 24 levels, or beyond 16 KiB of the stored form;
+//! - a whole type that takes more than 2 MiB of decoding, and all types in a build with
+//!   `panic = "abort"`.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

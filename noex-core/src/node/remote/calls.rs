@@ -1,4 +1,18 @@
 //! Calls between nodes.
+//!
+//! If a node forwards a reply handle and then leaves gracefully, the handle is *adrift*. Usually
+//! its confirmation is on the way. But a node that has run out of its shutdown time leaves without
+//! sending the rest of its queues, and the caller's node can't tell the two cases apart. It
+//! therefore probes the receiver three times, each after a pause of a second, and then fails the
+//! calls that are still unconfirmed. A receiver reads from a node that has left for at most 1.5 s.
+//!
+//! A probe is a monitor on a pid that does not exist, so it needs no message type of its own. The
+//! answer uses the same stream of the lane as the confirmations, so a slow lane or a paused
+//! receiver delays the decision instead of failing the call.
+//!
+//! The probe does not wait for the receiver's courier or host, which confirm the handles. A node
+//! that stops in time waits for them itself. If it has run out of time, and they are still 3 s
+//! behind after it has left, its calls fail although they have arrived.
 
 use std::time::Duration;
 

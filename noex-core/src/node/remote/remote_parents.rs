@@ -3,6 +3,9 @@
 //! An orderly exit would tell the parent that the work is done. A parent that doesn't trap exits
 //! would even exit with the same reason, and its supervisor might not restart it. Only the
 //! supervisor of a *remote child* knows what `ExitReason::node_stopping` means.
+//!
+//! Other processes therefore drop their links and watchers on other nodes first. These see
+//! `NoConnection` when the node leaves, so that a parent can't choose the stopping node again.
 
 use crate::id::Pid;
 use crate::node::LocalNode;

@@ -2,6 +2,13 @@
 //!
 //! A stopping node waits for orphans in several steps. The watch lasts for all of them, so that a
 //! handler doesn't get its time again in each step.
+//!
+//! An orphan hangs if it has taken no message for the time of one server. Continuations and
+//! `terminate` belong to the message before them. Supervisors and owners that stop their children
+//! never hang, because those children have their own limits.
+//!
+//! Between two roots, the node only stops waiting for a child that hangs. It kills the child after
+//! the last root, because the kill could reach an older server through a link.
 
 use std::time::{Duration, Instant};
 

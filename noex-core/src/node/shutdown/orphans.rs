@@ -2,6 +2,14 @@
 //!
 //! A linked child that traps exits only learns of its parent's exit after its queued messages. The
 //! node gives it the time that its other servers don't need, unless it hangs.
+//!
+//! - Before each further root, the node waits for as long as the remaining roots can't need
+//!   (`stop_order.rs`). This lets a child use an older server, as its parent could. With more than
+//!   two roots left, no time is certain to be spare, so all such waits share about half a second.
+//!   Without that, most programs would get no wait.
+//! - After the last root, the node waits for each generation of orphans while it makes progress.
+//!   These waits leave a reserve for the last moves of entities and for the store
+//!   (`stop_budget.rs`).
 
 use std::time::Duration;
 

@@ -1,4 +1,13 @@
 //! Pure: `Controls`, what a function declares, and what operators have set for it.
+//!
+//! They are not the state of a queue, because a tool would have to reach each of eight queues. A
+//! key is JSON, and the declaration gives its kind, so that pausing `"17"` can't silently miss
+//! `17`. A setting keeps the form of its key that a tool was given, and the queue decodes it as the
+//! type of the key.
+//!
+//! The hash of a key includes the name in `per`. If that name changes or `per` is removed, the
+//! controls remember it for as long as any key is paused. Release 0.1.9 drops the earlier names
+//! when it writes the controls.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

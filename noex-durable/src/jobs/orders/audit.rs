@@ -2,6 +2,9 @@
 //!
 //! A job that is cancelled, parked, discarded or too old leaves its ticket, which names its owner.
 //! A key drops such tickets when it gets to them, but a paused or slow key may never do so.
+//!
+//! It reads one page each second while all tickets have jobs, so a walk through a million takes
+//! over an hour.
 
 use std::mem;
 use std::time::Duration;

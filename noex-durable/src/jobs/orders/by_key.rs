@@ -4,6 +4,13 @@
 //! ticket under its key. Only some keys are in memory. Each other one has a stored *turn*.
 //!
 //! A paused key of an earlier `per` is *held*: its jobs keep that key until the pause ends.
+//!
+//! The share of retries holds for all keys together, and within each key, so that many keys with
+//! hanging jobs can't crowd out a healthy one. A head is only written with the first ticket, for an
+//! earlier ticket, and when its key leaves memory. Otherwise each job would cost three more rows.
+//!
+//! A new job waits until the older ones are filed, whatever their keys are. Picking a job takes a
+//! step for each key in memory.
 
 use std::mem;
 use std::time::Duration;

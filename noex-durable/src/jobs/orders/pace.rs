@@ -1,4 +1,6 @@
 //! Pure: `Pace`, which spaces the beginnings of attempts evenly.
+//!
+//! There is no token bucket, because its burst is what a provider refuses.
 
 use std::time::Duration;
 

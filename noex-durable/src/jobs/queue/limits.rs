@@ -1,4 +1,8 @@
 //! Pure: `Limits`, which decides how many jobs of a queue may begin.
+//!
+//! A gradual resume stores its time. The jobs that were due by then begin at 100 a second, and
+//! later ones at a rising rate. That rate is not stored, so a new queue goes back to the lowest one
+//! if a job that never began has waited for a hundredth of the time since the resume.
 
 use std::time::Duration;
 

@@ -2,6 +2,9 @@
 //!
 //! It works in *rounds* of some reads and one commit. These never overlap, so the only changes of
 //! the queue that a read lacks are those in its [`NextCommit`].
+//!
+//! Before a failure or an interruption is stored, its row is looked up, and the new row is parked
+//! if the old one is. Otherwise an operator could not park a job with short attempts.
 
 use std::collections::VecDeque;
 use std::mem;

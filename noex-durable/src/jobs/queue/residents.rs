@@ -1,6 +1,15 @@
 //! Pure: `Residents`, the attempts that a queue counts although it has moved away from them.
 //!
-//! `docs/design/moving-queues.md` has the rules.
+//! No job begins in the round that puts a resident back among the waiting jobs, or under
+//! `limit = 1`, the next job would run between two steps of an older one. None begins while a
+//! resident has no row either, because its key is unknown. The updates of a parked resident are
+//! still applied, so that a step that has returned does not run again.
+//!
+//! A queue treats a damaged list as empty, and starts the jobs again. The limits can be exceeded
+//! until the residence has read the list and interrupted its attempts, and the steps in unread
+//! updates run again.
+//!
+//! `docs/design/jobs.md` has the rules.
 
 use std::mem;
 use std::time::Duration;

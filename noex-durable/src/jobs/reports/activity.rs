@@ -1,5 +1,15 @@
 //! Pure: `Activity`, how the attempts of one function have ended on this node, and whether that is
 //! a problem.
+//!
+//! A *success* is a job that is done, or a failed one that stores a step. A function *fails* on a
+//! node if one of these has held for 15 s:
+//!
+//! - Three jobs have begun to fail since the last success, or any ten have failed since then.
+//! - As many have done so in the last minute, and there were fewer successes than failed jobs.
+//!
+//! A job counts once in a minute, so that a few hopeless jobs can't outnumber the healthy ones. Two
+//! jobs suffice if the store has three that wait for a retry, because a function with little work
+//! is spread over many nodes.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;

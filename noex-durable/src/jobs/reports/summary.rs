@@ -1,5 +1,8 @@
 //! Pure: `Summary`, what stays of a job that has ended. It is stored as a receipt of its owner, so
 //! it expires like one, in each release.
+//!
+//! The IDs of summaries follow those of other receipts, so listing them passes no receipt of a busy
+//! owner. Storing a summary twice is no error, because two rows can have one derived ID.
 
 use std::time::Duration;
 

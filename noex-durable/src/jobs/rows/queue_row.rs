@@ -1,5 +1,16 @@
 //! Pure: `QueueRow`, any row of a queue. The shell decodes what it reads, so the machine and the
 //! orders never see a stored form.
+//!
+//! An `Unknown` message can't be parked like a job: it would hold back all later requests to cancel
+//! from the same owner. So a new kind of row that earlier releases must keep is never due.
+//!
+//! To add a kind of row, give it a prefix in `backend/queue_lanes.rs`, return a new `RowKind` from
+//! `MessageId::kind`, and follow the compiler's errors. Store the row with a `Write`, which is
+//! never due, because an earlier release removes any due row that it does not know.
+//!
+//! The prefixes `f7` to `fe` are taken, and a new kind must not share one. A sweep removes all rows
+//! in `f8` and `f9`. A takeover reads from `fb` on, and stops at the first row that is neither a
+//! purge nor a job.
 
 use noex_core::codec::decode_value;
 

@@ -1,4 +1,17 @@
 //! Pure: `Setback`, what becomes of a job that has failed, has crashed, or has waited for too long.
+//!
+//! A job's deadline follows the present `give_up_after` of its function, so a deployment can extend
+//! it. Only a job that is new, or whose last attempt has failed, expires. The latter only does if
+//! its queue ran at the deadline, so that a deployment makes no half-done job give up. During a
+//! pause, any job expires, unless it waits for a release that can decode it.
+//!
+//! A running row names the run of its node. If that is still up, the attempt was only interrupted,
+//! and has not crashed. That applies up to five times without a new step, because the job may be
+//! what stalls its nodes.
+//!
+//! After three crashes, a job shares the permit of its node with one of 32 groups, and after four,
+//! it needs the permit for itself. So its neighbours are not parked with it, and a thousand
+//! suspects don't take a thousand turns.
 
 use std::mem;
 use std::time::Duration;

@@ -1,4 +1,8 @@
 //! Pure: `StartOrder`, which keeps the jobs of an owner in order while they wait for a limit.
+//!
+//! Derived IDs have no order, but under a limit, an owner's jobs should start in order. So if a
+//! job's ID is lower than that of the owner's previous job, the job is due 1 ms after the previous
+//! one, up to 5 s ahead. Jobs of other owners can overtake the end of such a burst.
 
 use std::time::Duration;
 

@@ -3,6 +3,11 @@
 //!
 //! A declared name can be a text for `format!`, such as `charge {card}`. It stands for all names
 //! that begin with the part before the brace.
+//!
+//! The macro lists the names, unless the function uses its `Job` in a way that could hide one. Such
+//! a release removes the names from the row, or a step that has moved into a helper function would
+//! look lost. An operator's retry does not override the check, because retrying all parked jobs
+//! could then charge cards twice.
 
 use bytes::Bytes;
 use noex_gen_server::durable::JobOptions;

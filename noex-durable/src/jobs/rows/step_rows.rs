@@ -2,6 +2,15 @@
 //!
 //! A *purge* is a row that tells the queue to remove a series. Neither is ever due, so a release
 //! that does not know them leaves them alone.
+//!
+//! A job's first 16 steps are stored in the job's row. With the 17th step, or beyond 256 KiB, all
+//! steps move to a *series*: separate rows of the queue that are never due. The job's row is then
+//! written at most once a minute, because the arguments can be large. When an attempt ends without
+//! a result, steps that fit in 256 KiB return to the job's row.
+//!
+//! A series of up to 256 rows is removed in the commit that ends it. For a longer one, that commit
+//! stores a *purge*, and the queue removes a page in each later commit. A new queue lists the
+//! purges together with the running rows.
 
 use bytes::Bytes;
 use noex_core::codec::encode_value;

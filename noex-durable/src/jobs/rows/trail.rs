@@ -1,4 +1,7 @@
 //! Pure: `Trail`, the times of the attempts and steps of a job, for its summary.
+//!
+//! It is only written with the row of its job, so a crash can lose the times of a series' last
+//! minute.
 
 use serde::{Deserialize, Serialize};
 

@@ -7,6 +7,10 @@
 //! | the *turn* of a key | the same as its head | when its last job began |
 //!
 //! None of them is ever due, so a release that does not know them leaves them alone.
+//!
+//! The key is not in the lane of a job, because a cancellation and the tools know only the ID and
+//! the owner. Owners don't write tickets, because each job would pay for one, and a change of `per`
+//! would leave the wrong ones.
 
 use std::ops::Range;
 use std::time::Duration;

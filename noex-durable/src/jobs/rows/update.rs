@@ -1,4 +1,7 @@
 //! Pure: `Update`, the row in which a residence tells its queue of steps and ends.
+//!
+//! An update has the time of its node, so that a failure from before an outage does not make its
+//! job give up.
 
 use bytes::Bytes;
 use noex_core::codec::encode_value;

@@ -1,4 +1,8 @@
 //! The steps that are running when a queue stops: how long they have, and the wait for them.
+//!
+//! On the last host, attempts begin no step after 4 s, so that a job with many steps can't use up
+//! the stop. A running attempt is no progress of a stop without a deadline, because its step may
+//! hang.
 
 use std::time::Duration;
 

@@ -1,7 +1,15 @@
 //! `Residence`: the task that keeps the attempts of a queue which has left their node.
 //!
 //! It stores their steps and ends as updates, and obeys the list in the state of the queue.
-//! `docs/design/moving-queues.md` has the rules.
+//! `docs/design/jobs.md` has the rules.
+//!
+//! It stores nothing before that list is committed, and interrupts its attempts if the queue ends
+//! meanwhile. Otherwise a step could return that no queue stores.
+//!
+//! It never calls the queue, because repeated calls would have to be recognized, a partition would
+//! need a time limit after which steps are lost, and the last queue would have to outlast all
+//! residents. It has a claim of its own, so that it can free its places while its node keeps the
+//! lease.
 
 use std::convert::Infallible;
 use std::future::pending;

@@ -1,4 +1,8 @@
 //! `Vacating`: how a queue runs empty before it moves, so that the move interrupts no attempt.
+//!
+//! The queue begins no job for 2.5 s, and stays if that is not enough. It refuses at once if an
+//! attempt is older than that, or if it has tried within a minute, so that a queue that can't move
+//! doesn't keep pausing.
 
 use std::fmt;
 use std::time::Duration;

@@ -1,5 +1,9 @@
 //! `RequestPermits`: limits the requests that one node has on their way to one server, so that the
 //! server's other messages pass between the snapshots of many clients.
+//!
+//! A thundering herd thus waits on the clients' own nodes. In the server, the requests would have
+//! to follow it through moves and restarts. With eight permits, a node gets 800 snapshots a second
+//! from one server if each takes 10 ms.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;

@@ -1,5 +1,13 @@
 //! Pure: `Presence`, which decides when a server's list of clients is complete, and when its
 //! `#[presence]` handler runs.
+//!
+//! The handler must never see an empty list that its clients have not caused, because a room would
+//! delete its state. So an empty list is not complete for 25 s after a client's monitor has ended
+//! with another reason than `Normal`, or after the start of a server that may have had clients.
+//! Clients of a stopping node need that time to reconnect through another one.
+//!
+//! A list with a client is complete despite this, or a busy room might never free a seat. For the
+//! same reason, only reconnects keep a list incomplete, and new clients don't.
 
 use std::time::{Duration, Instant};
 

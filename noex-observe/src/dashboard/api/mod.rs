@@ -1,4 +1,10 @@
 //! The HTTP API and the page. It reads the store, and gathers the answers of other nodes.
+//!
+//! Requests stay short however large the cluster is. At most 24 nodes are asked for their lists,
+//! because asking all would open a session with each. A moment waits 400 ms for a node, and not at
+//! all once that is suspected. A request reads the store for 1 s, and returns where the next one
+//! begins. A change runs in a task of the serving node, so that a closed page leaves no messages
+//! parked.
 
 mod messages;
 mod stored;

@@ -1,4 +1,7 @@
 //! Pure: the problem of nodes that are up, but can't reach each other.
+//!
+//! The serving node makes one problem of all pairs of nodes that can't reach each other, because
+//! one wrong address would otherwise fill the list.
 
 use noex_cluster::PathFault;
 use noex_core::{EventKind, NodeId};

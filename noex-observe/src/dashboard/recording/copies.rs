@@ -1,4 +1,8 @@
 //! Pure: `Copies`, the last reports of the neighbours, which outlive those nodes.
+//!
+//! A report is copied when `offered_at` in its node's brief changes. It is compressed a second
+//! time, because the copy has no members and briefs. A node keeps at most 512 KiB of copies for
+//! each of 32 runs of nodes.
 
 use std::collections::{BTreeMap, VecDeque};
 

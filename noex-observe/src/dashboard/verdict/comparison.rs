@@ -1,5 +1,12 @@
 //! Pure: compares the failures of a canary with those of the ordinary nodes.
-//! `docs/design/shares.md` has the reason for each rule.
+//!
+//! The expected number of failures comes from those of the ordinary nodes in the same category, per
+//! message or per slot, whichever gives more. For jobs, it is per attempt. At a share of 100 %, it
+//! is at least a tenth of the messages.
+//!
+//! Except for jobs, the failures must also affect more keys than expected, or exceed both the
+//! 5-minute and the 1-minute peak of the ordinary nodes. Otherwise one key with bad data would
+//! condemn each release.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,8 @@
 //! `Judge`: gathers the evidence for the verdict on canaries, once for each report of a node.
+//!
+//! A message that can't be decoded counts against the node of its sender, so that the old version
+//! does not get the blame. It must be less than a minute old, because an earlier canary can have
+//! left it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

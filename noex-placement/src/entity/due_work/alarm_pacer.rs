@@ -1,4 +1,9 @@
 //! Pure: `AlarmPacer`, which decides when the entities with due alarms are started.
+//!
+//! Entities that have not finished their alarms take at most half of the host's limit, so that
+//! calls find an idle entity that can make room. With the slow ones, they take at most nine tenths.
+//! Messages and timers have a second pacer with the same rules, and the two share those nine
+//! tenths.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

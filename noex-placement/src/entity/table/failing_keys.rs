@@ -4,6 +4,10 @@
 //! which slows their senders. That must not last, because it also slows the senders of other keys.
 //! So the casts of an *overdue* key count for this buffer instead. If it is full, the key that has
 //! failed for the longest time loses its casts, and is no longer retried.
+//!
+//! A key is overdue after 10 failures and 50 s, so a short outage drops no casts. It then loses its
+//! wake-ups, so that an active entity that never starts is given up. A failing key has no process
+//! between its attempts, so it moves at once, and its count begins again on the next node.
 
 use std::sync::atomic::Ordering;
 

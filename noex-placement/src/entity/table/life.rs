@@ -1,5 +1,9 @@
 //! What the process of an entity asks its table: whether to give up its start, and what follows
 //! its end.
+//!
+//! What fails on a node with a share may work on the others. So there, a resident that fails does
+//! not restart, and its mailbox goes to the holder. Its `init` is interrupted after 10 s, as in a
+//! stop. Failed starts drop no casts, and an active entity is not given up at its tenth failure.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -1,4 +1,8 @@
 //! What the memory limit of a node does with the table of a durable type.
+//!
+//! Under the default limit, an entity decides itself whether it stops early, because a message that
+//! has just arrived can have begun work. One that has ever joined a group, or has a monitor or a
+//! link, never does: values and exits would not start it again.
 
 use noex_core::LocalNode;
 use noex_core::id::EncodedKey;

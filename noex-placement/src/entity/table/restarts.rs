@@ -11,6 +11,14 @@
 //! ```
 //!
 //! A restart that is due holds back no message: any message starts the entity at once.
+//!
+//! A restart is a wake-up, so it runs no `init` for a deleted state. In a move, the wake-up is made
+//! when the key leaves, and goes before its mailbox, where it can't undo a stop. The key counts as
+//! active until its first continuations have run, and the wake-up is repeated if the start is
+//! interrupted. Otherwise a second move would end the entity permanently.
+//!
+//! Moves and failures of the store don't count towards the ten failures, or a long outage would
+//! stop all active entities.
 
 use std::time::{Duration, Instant};
 

@@ -7,6 +7,9 @@
 //!
 //! The *scope* of a search is the most [`OwnWork`] that it may end. A wider scope is only tried when
 //! the narrower ones are exhausted.
+//!
+//! The counter has two bits. With one, a crawler would move the hand so fast that popular keys are
+//! often found unused.
 
 use std::time::{Duration, Instant};
 

@@ -4,6 +4,14 @@
 //! each member. A member answers when it knows the claim, and no other one to the same name. The
 //! claim is *granted* when all have answered, and this node knows their entries up to their answers.
 //! If there is another claim, one of the two loses and is released, so no answer is ever negative.
+//!
+//! # Rejected alternatives
+//!
+//! - **Turns**, in which each host waits for the ones before it. On busy nodes, a turn ends before
+//!   the claim of the first host has arrived.
+//! - **Asking only the hosts of the item.** A node may not know all of them yet.
+//! - **Asking before each start with a cluster-wide name.** Each node with such a server would need
+//!   a session with every other one, and a frozen node would block the supervisors of all others.
 
 use std::sync::Arc;
 use std::time::Instant;

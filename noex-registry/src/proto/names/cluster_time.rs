@@ -1,4 +1,8 @@
 //! Pure: `ClusterTime`, the time from which all nodes of a cluster take the stamps of their claims.
+//!
+//! Stamps that are far ahead are not ignored, because a node would then make claims that look older
+//! than those that it already knows. Sending ages instead of stamps would let two nodes choose
+//! different winners, because each node adds another delay.
 
 use std::time::{Duration, Instant};
 

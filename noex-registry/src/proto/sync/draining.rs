@@ -1,4 +1,12 @@
 //! Pure: how a stopping node gives up its entries, and waits until other nodes confirm this.
+//!
+//! The names are not released at once, because calls between two holders would fail with
+//! `NoProcess`, and the processes of this node would not find each other while they finish their
+//! work. Nor are they kept until all calls are answered, which would delay the next holder for up
+//! to 5 s.
+//!
+//! Callers repeat the refused calls themselves, because this node does not know by which name it
+//! was called. Calls in progress don't fail with `Draining`, because they may have been handled.
 
 use noex_core::Creation;
 use noex_core::sorted::SortedSet;

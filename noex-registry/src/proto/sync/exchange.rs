@@ -1,4 +1,9 @@
 //! Pure: how the machine handles messages from other registries, and fetches what it missed.
+//!
+//! A comparison does not begin with all versions, because each node of an idle cluster would keep
+//! sending a list of all members. The entries of a node that comes up are fetched from a neighbour,
+//! because a node that starts would otherwise need a session with every other one. A neighbour that
+//! has missed the partition has an old copy, which is visible until the newer version arrives.
 
 use std::sync::Arc;
 

@@ -1,4 +1,9 @@
 //! Pure: the messages between the registries of two nodes.
+//!
+//! An end notice precedes a `Down`. Holding back the `Down` until its node has confirmed the
+//! release would add a round trip, and a node that stops could not wait for it. The watcher's node
+//! can't act on the signals alone: `Exited` names no process, and only the version tells how long
+//! late deltas can arrive.
 
 use std::sync::Arc;
 

@@ -3,6 +3,11 @@
 //! Each delta is flooded over all edges of the cluster, however small it is. Slots change their
 //! holders one by one, and by the thousand. So their changes are collected for a moment. So
 //! are changes of members and questions, but only in a *streak*: when many follow each other closely.
+//!
+//! The delay is 1 ms per other member, and at most 50 ms. A change that is not collected sends the
+//! others at once, and so does a question or an answer in a round. In a streak, the first eight
+//! changes go out at once. So does a request if no other one is unanswered, so that a loop that
+//! awaits each `enter` waits for no timer.
 
 use std::time::{Duration, Instant};
 

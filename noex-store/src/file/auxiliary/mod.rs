@@ -2,6 +2,12 @@
 //!
 //! They share one table of byte strings, so that a compaction can copy them without knowing their
 //! layout. The table is created with its first row.
+//!
+//! redb reuses no page while a snapshot is open, so the node's reads must be short. Deleted
+//! versions, receipts and distant timers are in sections that scans don't pass, or skip with one
+//! seek for each slot. Counting a backlog, listing parked messages and correcting times must pass
+//! many rows, and take a new snapshot every 4,096 rows. So the count of a larger backlog is not of
+//! one moment.
 
 mod layout;
 mod sections;

@@ -1,6 +1,6 @@
 //! `Conflict`: several different servers that have one store, and can all commit.
 //!
-//! `docs/design/two-primaries.md` explains the rules.
+//! `docs/design/which-store.md` explains the rules.
 
 use std::time::Duration;
 

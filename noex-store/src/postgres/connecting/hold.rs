@@ -1,4 +1,13 @@
 //! Holds the commits of a node while the store has an open promotion.
+//!
+//! Nodes go by the row of the promotion, and not by what they see themselves, because only some of
+//! them may reach the standby. The row must be fresh, or a promoted server that is switched off
+//! would hold the nodes permanently. Its key has the runs of both servers, so that a decision does
+//! not cover the next promotion.
+//!
+//! A held commit waits before it is sent, and is no failed write, so the node does not give up its
+//! lease. Claims are held too, because they share batches. Rows that are replaced outside the write
+//! queue, such as an operator's changes, are not held.
 
 use std::sync::Arc;
 use std::time::Duration;

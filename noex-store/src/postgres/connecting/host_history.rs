@@ -1,7 +1,21 @@
 //! Pure: `HostHistory`, what a running node has seen at the hosts of its address.
 //!
-//! Timelines alone can't tell which server was promoted later. `docs/design/two-primaries.md`
+//! Timelines alone can't tell which server was promoted later. `docs/design/which-store.md`
 //! explains the rules.
+//!
+//! A promoted standby takes the first timeline for which it sees no history file. If B is promoted,
+//! and dies before C has followed it, C gets the same timeline as B, or a lower one.
+//!
+//! So a running node also remembers two facts about each host, until that host leads to its primary
+//! again:
+//!
+//! - If the node has left the host, which still has the same timeline and the node's lease there,
+//!   but lacks its last renewal, the host is a former primary. A proxy or a shared disk would have
+//!   the last renewal, and a rebuilt standby a new timeline or no such lease.
+//! - If the host was in recovery, and now accepts writes, it was promoted later, even if its
+//!   timeline is lower.
+//!
+//! A node that starts after the failovers has only the timelines.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;

@@ -1,4 +1,15 @@
 //! Looks for a second primary among the hosts that a running node does not use.
+//!
+//! A node that is connected only changes its server if all of these hold:
+//!
+//! - The other server has a higher timeline. So a node never joins a straggler on the old primary.
+//! - A lease that is being renewed there is older than every such lease on this node's server. So
+//!   production does not join a restore drill that has started later.
+//! - The node has never seen that host as a standby, as its own server, or with younger leases. So
+//!   production stays after it has lost its leases in a long drill.
+//!
+//! This check has its own logins. It commits on the other server and compares timelines, which can
+//! take long, and must not delay the refresh of a hold.
 
 use std::sync::Arc;
 use std::time::Duration;

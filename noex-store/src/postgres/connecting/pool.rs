@@ -1,5 +1,12 @@
-//! `Pool`: the extra connections of a node. They open under load, close when they are idle, and give
-//! way to the main ones. `docs/design/parallel-batches.md` has the rules.
+//! `Pool`: the extra connections of a node. They open under load, close when they are idle, and
+//! give way to the main ones.
+//!
+//! They log in one at a time, in the background, so no batch waits for a login. All of them are
+//! aborted if a renewal or the login of a main connection fails, because they may occupy the slots
+//! that the lease needs. Behind a pooler, the same happens when a renewal has waited for 1 s.
+//!
+//! If an extra connection fails, half of them close, and their limit only rises again slowly.
+//! Otherwise one busy node would keep the database full, and no other node could start.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;

@@ -2,6 +2,11 @@
 //!
 //! The [rewriter](crate::postgres::endpoint::rewriter) runs the two statements of the prelude before
 //! each prepared statement. They set what must be set before the server locks tables or picks a plan.
+//!
+//! The prelude reads no table, so a node that freezes while it sends a large batch holds no lock.
+//! Its settings last for one transaction, because those of a session would reach the pool's other
+//! clients. A pooler in session mode is refused, because it looks like an idle older pooler in
+//! transaction mode.
 
 use noex_durable::backend::BackendError;
 use tokio_postgres::{Client, Error, Statement};

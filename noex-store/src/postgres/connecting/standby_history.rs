@@ -1,6 +1,17 @@
 //! Pure: `StandbyHistory`, what a node has seen of one run of a server beside its primary.
 //!
-//! `docs/design/two-primaries.md` explains the rules.
+//! A *run* of a server is identified by its start time. A node takes a run for a promoted standby
+//! if all of these are true:
+//!
+//! - The node has seen this run in recovery, during this run of its own primary. That rules out an
+//!   old primary that boots, a logical replica, and an earlier promotion.
+//! - The run has a renewal of the node's lease from after that first sighting. That rules out a
+//!   point-in-time restore, a standby of another server, and another store.
+//! - It accepts writes in two readings, and no lease was renewed between any two. That rules out a
+//!   drill that already runs.
+//!
+//! Timelines play no part, so reused numbers and missing privileges on the control functions don't
+//! matter.
 
 use noex_durable::backend::Beat;
 

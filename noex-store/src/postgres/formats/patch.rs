@@ -9,6 +9,9 @@
 //!
 //! The search is that of rsync (Tridgell and Mackerras, 1996), so it needs only hashes of the base.
 //! Unlike rsync, it follows a match through the next blocks before it searches again.
+//!
+//! Most crates for deltas need the bytes of the base. Those for rsync identify a block by a hash
+//! without a key.
 
 use std::hash::{BuildHasher, RandomState};
 

@@ -1,7 +1,12 @@
 //! Pure: `PrefetchPolicy`, which decides whether the pages of the next batch are prefetched.
 //!
 //! The time of a batch does not show why it was slow. So the policy tries prefetching, and only
-//! continues while that halves the time. `docs/design/prefetching.md` has the reasons.
+//! continues while that halves the time.
+//!
+//! A batch can also be slow because the database is overloaded, which affects all nodes at once. So
+//! a run that does not help is followed by ever longer pauses. A run that helps ends too, because
+//! the pages may be cached again. Its *credit* keeps one stall from ending it, and is limited so
+//! that earlier gains can't hide an overload.
 
 use std::time::Duration;
 

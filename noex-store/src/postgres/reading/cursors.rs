@@ -5,6 +5,9 @@
 //! the last read. No lower one can appear: the commits of a lane's sender draw their numbers one after
 //! the other, and a message that fails or is parked keeps its row. A lane with several writers gets no
 //! cursor.
+//!
+//! Cursors are reset with each new lease or connection, because they could hide messages after a
+//! restore or a move.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -1,4 +1,9 @@
 //! `noex store patches`: turns patches on or off, while nodes run.
+//!
+//! `on` sets the schema's version to 3, and fails while a release that can't read patches has a
+//! lease. `off` clears the switch, stores each state whole, and only then lowers the version. So it
+//! needs no node, and can be repeated after an interruption. It ends with one scan of all states,
+//! which has no timeout.
 
 use std::time::Duration;
 

@@ -1,4 +1,7 @@
 //! Pure: `Bases`, the bases of the large states that this node has written most recently.
+//!
+//! A node only keeps hashes of their blocks, at most 64 MiB for all states, so that a large state
+//! does not take twice its memory.
 
 use std::collections::BTreeMap;
 use std::mem;

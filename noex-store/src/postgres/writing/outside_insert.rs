@@ -2,6 +2,10 @@
 //!
 //! Its only parameter has the slot, the size of the kind and the size of the key, as numbers of four
 //! bytes, and then the kind, the key and the data.
+//!
+//! A database function would need a schema migration and its own privilege. The statement sends no
+//! `NOTIFY`, because that serializes the commits of all notifying transactions, and `LISTEN` does
+//! not work behind a pooler.
 
 use std::sync::OnceLock;
 

@@ -1,5 +1,13 @@
 //! `Patches`: whether the store takes patches, and what a node then sends for each state.
-//! `docs/design/large-states.md` has the rules.
+//! `docs/design/postgresql.md` has the rules.
+//!
+//! A node writes a state whole if it has not written the version before: after its start, after a
+//! move, and when it has forgotten the hashes. A `HashMap` gets another order when it is loaded or
+//! grows, and so a new base.
+//!
+//! Larger rows would only help while two versions of a row fit into a page. `lz4` needs PostgreSQL
+//! 14, and `pglz` slows each write. With a chain of patches, a load would read many rows, and each
+//! would have to be vacuumed.
 
 use std::hash::RandomState;
 use std::sync::Arc;

@@ -1,4 +1,12 @@
 //! The writes of states, together with their auxiliary rows.
+//!
+//! If a commit that is sent alone times out, PostgreSQL gives its next attempt 60 s. The request
+//! still ends after 6 s, and a later attempt finds the commit stored. Otherwise one very large
+//! commit would block all commits of its node. If the node dies meanwhile, its lease can only be
+//! removed when that statement has ended.
+//!
+//! Behind a pooler, a large commit gets no more time, because a statement can't change its own
+//! `statement_timeout`. Nor does its upload, so 8 MiB need a connection with more than 1.4 MB/s.
 
 use noex_durable::backend::auxiliary::{self, DISCARDED};
 use noex_durable::backend::{

@@ -1,5 +1,9 @@
 //! Pure: `Watches`, which monitors the subjects of this node (the members that send it their
 //! heartbeats), and decides when to vote against one.
+//!
+//! A watcher that replaces failed ones has shorter times, so that a node that fails together with
+//! all of its watchers is still detected soon. They don't apply to a member that has just come up,
+//! because other nodes have heard from it then.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,9 @@
 //! Pure: `DialPlanner`, which starts, repeats and cancels all dials.
+//!
+//! - The lane is tried at the seed's address before the advertised one. A node can be reachable at
+//!   a seed's address although the one that it advertises is wrong.
+//! - A redial that a member answers ends in the middle of the handshake. It needs no new message,
+//!   and the member neither logs it nor opens a session.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
