@@ -55,14 +55,8 @@ mod forming_a_cluster {}
 #[doc = include_str!("../docs/guide/supervision.md")]
 mod supervision {}
 
-#[doc = include_str!("../docs/guide/distributed-supervision.md")]
-mod distributed_supervision {}
-
 #[doc = include_str!("../docs/guide/children-at-run-time.md")]
 mod children_at_run_time {}
-
-#[doc = include_str!("../docs/guide/trees-across-nodes.md")]
-mod trees_across_nodes {}
 
 #[doc = include_str!("../docs/guide/connections.md")]
 mod connections {}
@@ -117,12 +111,17 @@ mod programs {
     program!(cheat_sheet, "/tests/programs/guide/cheat_sheet.rs");
     program!(closed_channel, "/tests/programs/guide/closed_channel.rs");
     program!(continuation, "/tests/programs/guide/continuation.rs");
+    program!(
+        distributed_workers,
+        "/tests/programs/guide/distributed_workers.rs"
+    );
     program!(durable, "/tests/programs/guide/durable.rs");
     program!(durable_child, "/tests/programs/guide/durable_child.rs");
     program!(echo_service, "/tests/programs/guide/echo_service.rs");
     program!(jobs, "/tests/programs/guide/jobs.rs");
     program!(library, "/tests/programs/guide/library.rs");
     program!(local_messages, "/tests/programs/guide/local_messages.rs");
+    program!(moving_tree, "/tests/programs/guide/moving_tree.rs");
     program!(notifications, "/tests/programs/guide/notifications.rs");
     program!(other_threads, "/tests/programs/guide/other_threads.rs");
     program!(overload, "/tests/programs/guide/overload.rs");
@@ -133,6 +132,8 @@ mod programs {
     program!(own_store, "/tests/programs/guide/own_store.rs");
     program!(owned_children, "/tests/programs/guide/owned_children.rs");
     program!(presence, "/tests/programs/guide/presence.rs");
+    program!(remote_child, "/tests/programs/guide/remote_child.rs");
+    program!(remote_subtree, "/tests/programs/guide/remote_subtree.rs");
     program!(servers, "/tests/programs/guide/servers.rs");
     program!(socket_client, "/tests/programs/guide/socket_client.rs");
     program!(stand_in, "/tests/programs/guide/stand_in.rs");
