@@ -29,6 +29,16 @@
 //! There is no login: check the user in each route, and take the tenant from the user. An open page
 //! keeps its session in memory, so let your proxy limit the streams. Let your provider limit the
 //! length of an answer.
+//!
+//! The draft and the conversation's log can overtake each other, so the page displays a draft
+//! only while the log says that the job is running. Otherwise, it could show an answer twice.
+//!
+//! Deleting an entity doesn't cancel its jobs, so the example cancels the current job before it
+//! calls `cx.delete_state()`. A tool that is already running continues, but noex drops its
+//! result. Other code may be reading the log at that moment. Before the job calls the model, it
+//! checks that the transcript's first entry still exists. The browser's event stream ends when
+//! the log is deleted, and after it reconnects, the new stream tells the page to clear the
+//! transcript.
 
 mod model;
 mod session;

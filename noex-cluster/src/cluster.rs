@@ -530,6 +530,9 @@ impl Cluster {
 
     /// Calls `callback` for each node that comes up, until the subscription is dropped.
     ///
+    /// Keep the returned subscription in a variable, or call `detach`. `let _ =` drops it
+    /// immediately.
+    ///
     /// # Examples
     /// ```
     /// # #[tokio::main(flavor = "current_thread", start_paused = true)]

@@ -48,6 +48,19 @@ use crate::{Context, Flow, GenServer};
 /// event, so a cast can skip a bad record. While a move waits for late replies, events keep
 /// running, because they may bring the answers.
 ///
+/// Blocking servers and state machines have no events of this kind.
+///
+/// To skip the queued messages and still run `terminate`, wait for a stop signal of your own,
+/// such as a `CancellationToken`, in the first branch of a `biased` `select!`. Return
+/// `Flow::Stop` from its handler. The queued calls then fail with the exit reason, and the
+/// queued casts are dropped with a warning. The signal is an event, so it waits while messages
+/// have their turn. It also cuts a graceful stop short, unless another event has come since
+/// that stop was requested.
+///
+/// In a durable server, many events share one write to the store. Neither running tasks nor a
+/// slow receiver of durable messages hold events back. If acknowledgements can fall behind,
+/// limit the unacknowledged records at the source.
+///
 /// # Events and messages
 /// An event needs no serde, and no allocation unless one of the two futures is very large. In most
 /// other ways, it is like a message:

@@ -48,6 +48,9 @@ use crate_path::CratePath;
 /// The argument `worker_threads = N` sets the number of worker threads. Without it, the number
 /// comes from the `TOKIO_WORKER_THREADS` environment variable. The default is one per CPU core, but
 /// at least two. If you renamed the `noex` dependency, pass its path, as in `crate = actors`.
+///
+/// The `config` function is not async, but it can fetch a secret with
+/// `tokio::runtime::Handle::current().block_on(…)`.
 #[proc_macro_attribute]
 pub fn main(arguments: TokenStream, function: TokenStream) -> TokenStream {
     with_path(arguments, |arguments| {

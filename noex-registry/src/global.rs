@@ -32,6 +32,24 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(50);
 /// does a call to a worker in that child's supervision tree, except that callers on the
 /// worker's node get `NoProcess` while it backs off.
 ///
+/// # Name conflicts
+/// If two processes have registered the same name, one exits with `NameConflict`:
+///
+/// - After a partition, the process on the side with more nodes wins. You can exclude a node,
+///   such as a canary, from this count.
+/// - A node that was frozen (its whole program paused) for more than 3 s, or has not reached
+///   its seeds yet, is treated as if it had been on the smaller side of a partition.
+/// - If the sides are equal, or there was no partition, the process that registered first wins.
+///
+/// # When a name is free again
+/// A process's names and group memberships are gone by the time your code observes its exit, so
+/// you can reuse a name immediately, even on another node. You have observed the exit when
+/// `stop` or `ended` has returned, when a `Down` or a link's exit signal has arrived, or when a
+/// call has failed with `Exited` because the process has exited.
+///
+/// The exit reasons `NoConnection` and `Moved` don't mean that the server is gone. It may still
+/// be running, and hold its names and group memberships.
+///
 /// # Examples
 /// ```
 /// use noex::prelude::*;

@@ -26,6 +26,10 @@ use crate::registry::registry_ended;
 /// All methods use the [`Registry`](crate::Registry) of the current node. See that type's
 /// documentation for details.
 ///
+/// To take only the fastest reply, call each pid in `members()`, and race the calls, for
+/// example with `select_ok` from `futures-util`. The slower servers may still handle their
+/// calls. Check first that the group has members, because `select_ok` panics on an empty list.
+///
 /// # Examples
 /// ```
 /// use noex::prelude::*;

@@ -124,6 +124,8 @@ impl AutoShutdown {
 /// is temporarily unable to run does not immediately exhaust its supervisor's restart limit.
 ///
 /// After a child has run for at least `max`, the delay is reset to `first`.
+///
+/// The delay has no jitter.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[expect(clippy::exhaustive_structs, reason = "complete by nature")]
 pub struct RestartDelay {

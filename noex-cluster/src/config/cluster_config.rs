@@ -308,6 +308,10 @@ impl ClusterConfig {
     /// as if you had called [`Cluster::set_secrets`](crate::Cluster::set_secrets). If the file
     /// can't be used, the node keeps its existing secrets and logs the reason.
     ///
+    /// If you forget to give a node the new secret, its open connections keep working, but new
+    /// connections fail with a `wrong_secret` warning. If your seed is a load balancer, a correct
+    /// rotation can cause this warning too, until all nodes have the same secrets.
+    ///
     /// # Errors
     /// Returns [`ConfigError::Secret`] if the file can't be read or contains no secret.
     pub fn secret_file(mut self, path: impl AsRef<Path>) -> Result<Self, ConfigError> {
@@ -346,6 +350,9 @@ impl ClusterConfig {
     /// monitors break. Nodes write to each connection once per heartbeat interval, so a longer idle
     /// timeout in the proxy does no harm.
     ///
+    /// The nodes stay up if a restarting proxy is back within the detection time minus two
+    /// heartbeat intervals, which is 5 s by default.
+    ///
     /// # Examples
     /// See [`ClusterConfig`].
     #[must_use]
@@ -374,6 +381,11 @@ impl ClusterConfig {
 
     /// Sets the interval between heartbeats. The interval must be the same on all nodes. Default:
     /// 5 s.
+    ///
+    /// Nodes write to each connection once per `heartbeat_interval`, so firewalls and proxies never
+    /// see it as idle. If a connection stops delivering data anyway, the nodes close it after the
+    /// detection time plus up to three heartbeat intervals, and the next message reconnects. A node
+    /// that is merely too busy to read or write keeps its connections.
     #[must_use]
     pub fn heartbeat_interval(mut self, interval: Duration) -> Self {
         self.heartbeat_interval = interval;
@@ -453,6 +465,12 @@ impl ClusterConfig {
 
     /// Sets the maximum delay between attempts to reconnect. Default: 30 s.
     ///
+    /// Two nodes keep trying to reach a node that is down. If it doesn't answer at all, they try
+    /// about once per heartbeat for ten minutes, so that the cluster recovers quickly from a
+    /// network failure. After that, or if the connection is refused, they use a backoff. A node
+    /// that has shut down gracefully is not contacted again, and finds the cluster through its
+    /// seeds when it restarts.
+    ///
     /// # Examples
     /// See [`ClusterConfig`].
     #[must_use]
@@ -473,6 +491,10 @@ impl ClusterConfig {
 
     /// Sets the maximum size of a message, in bytes. Default: 16 MiB for the payload, plus 8 KiB
     /// for the envelope.
+    ///
+    /// A large message travels in chunks between other servers' messages, but later messages from
+    /// the same server to the same node wait behind it. If many large replies fill the send queue
+    /// to a node, servers postpone the calls from that node.
     ///
     /// # Examples
     /// See [`ClusterConfig`].

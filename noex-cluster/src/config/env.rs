@@ -42,6 +42,14 @@ impl ClusterConfig {
     /// The node name defaults to the host name in `HOSTNAME`. If there is none, the default is
     /// `noex`.
     ///
+    /// In a few cases, surrounding spaces and quotes can count as part of a value, also in the
+    /// variables that `#[noex::main]` reads:
+    ///
+    /// - For `NOEX_HTTP_TOKEN`, the node accepts both the exact value and the trimmed one.
+    /// - A path or store address is not trimmed if a file or database with the untrimmed name
+    ///   exists.
+    /// - `cluster_name` is never trimmed.
+    ///
     /// # Errors
     /// Returns a [`ConfigError`] if a value is malformed. The error names the variable (or the file
     /// and line), the value, and the rule that the value violates. A variable name that closely

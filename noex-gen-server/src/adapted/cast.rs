@@ -25,6 +25,9 @@ use crate::{CastError, Dest, GenServer};
 /// The server can be on any node. The reference itself contains a function, so like a [`NodeLocal`]
 /// value, it can't be stored or sent to another node.
 ///
+/// The function runs in the sender, so messages keep the order and the backpressure of ordinary
+/// casts.
+///
 /// # Examples
 /// `Counter` is the server from the [`ServerRef`](crate::ServerRef) example.
 /// ```

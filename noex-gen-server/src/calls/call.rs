@@ -89,6 +89,8 @@ where
     /// If this option is set on several calls in the same deadlock, one of them fails, which lets
     /// the others continue.
     ///
+    /// Detection takes about 0.2 s, or up to 2 s if several nodes are involved.
+    ///
     /// # Examples
     /// ```
     /// use noex::prelude::*;

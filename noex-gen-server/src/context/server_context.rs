@@ -46,11 +46,19 @@ use crate::{Flow, GenServer, Request, ServerRef};
 ///
 /// The in-memory methods work in every server, and write nothing to the store. Their timers and
 /// tasks are cancelled when the process exits. A move to another node waits for tasks for up to 2 s,
-/// and takes only some timers along: see `noex::guide::moving_state`. A cast can be lost in a crash.
+/// and takes only some timers along: see [`cast_after`]. A cast can be lost in a crash.
 ///
 /// The methods under "stored with the state" need a durable server. Their effects are part of the
 /// handler's commit, so they survive crashes, deployments and moves between nodes. Use them for
 /// work that must not be lost.
+///
+/// # Moving to another node
+/// Before it leaves its node, a server waits for up to 2 s for its late replies and tasks.
+/// While it waits, the server handles the results of `cx.cast_when`. As long as it owes a
+/// reply, it also handles timers, `#[info]` messages and the casts that its tasks have sent,
+/// because they may lead to the reply. Other calls and casts wait for the next process. A move
+/// does not wait for an attached stream, or for a `cx.spawn` task that `#[continue_]` began at
+/// the start.
 ///
 /// [`this`]: Self::this
 /// [`pid`]: Self::pid

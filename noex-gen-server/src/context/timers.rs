@@ -24,8 +24,30 @@ impl<S: GenServer> Context<S> {
     /// Casts `message` to the server itself after `delay`.
     ///
     /// If the handler of a call or a cast sets the timer, it delays the idle stop of an entity by up
-    /// to an hour. A timer that fires once can move with a movable or durable state: see
-    /// `noex::guide::moving_state` for the conditions.
+    /// to an hour. A timer that fires once can move with a movable or durable state.
+    ///
+    /// Timers have a resolution of 1 ms. They fire in the order of their deadlines, and a server's
+    /// timers with the same deadline fire in the order in which they were started. With
+    /// `Duration::ZERO`, the cast queues behind the messages that are already in the mailbox, and
+    /// is accepted even if the mailbox is full.
+    ///
+    /// # Moving to another node
+    /// The timer only moves with the state under three conditions:
+    ///
+    /// - **The `#[noex::server]` block sets the timer with the statement `cx.cast_after(…);`**,
+    ///   which names the cast's variant and drops the `TimerRef`.
+    /// - **The server has no `#[continue_]` method that runs at the start**, and no `#[connect]`
+    ///   handler.
+    /// - **The timer can't be a round of a loop**: its handler begins no task, passes `cx` to no
+    ///   function, and sets only timers that can move, and the server sends itself no message that
+    ///   may set the timer.
+    ///
+    /// Other timers stay behind, as do intervals, `cx.send_after`, casts that can't be encoded, and
+    /// those beyond 1 MiB in all.
+    ///
+    /// A handler may test a flag, such as `self.is_armed`, and set it to `true` along with a timer.
+    /// That timer replaces the moved ones for the same handler, with a warning, so a
+    /// `#[serde(skip)]` flag does not make it fire twice.
     ///
     /// # Examples
     /// A lamp that switches itself off a minute after the last motion:
@@ -221,6 +243,9 @@ impl<S: GenServer> Context<S> {
 
     /// Calls `make` once every `period`, and casts the result to the server itself. The minimum
     /// period is 1 ms. If the server is too busy to keep up, it skips the missed ticks.
+    ///
+    /// The interval does not drift. For a fixed delay between runs, call `cast_after` at the end of
+    /// the handler instead.
     ///
     /// # Examples
     /// A rate limiter that allows one request per second:

@@ -271,6 +271,24 @@ impl<S: GenServer> Start<S> {
 
     /// Links the server to `parent`, which can be on another node.
     ///
+    /// If the server fails, the parent exits too, unless the parent traps exits. A parent that
+    /// traps exits, but has no handler for `Exit`, logs the failure as a warning.
+    ///
+    /// Unlike an owned child, a linked child exits after its parent, and at the same time as its
+    /// siblings. Trapping exits does not let it outlive the parent, and it receives no `Exit`
+    /// message for the parent. How the child exits depends on the parent:
+    ///
+    /// | the parent | a child that traps exits | any other child |
+    /// |---|---|---|
+    /// | is a server on the same node, and exits with `Normal` or because the node shuts down | handles its queued messages, runs `#[terminate]` and stops | does the same |
+    /// | is a task or runs on another node, and exits with `Normal` | stops in the same way | keeps running |
+    /// | exits in any other way, such as a stop by its supervisor on a running node | stops in the same way | exits immediately |
+    ///
+    /// When the node shuts down, it waits for the children that are stopping. If the parent is on
+    /// another node, and the child's node shuts down, the child runs `terminate` like any other
+    /// server. The parent sees `NoConnection` once that node has left, as it would after a crash,
+    /// and so do the other links and monitors on other nodes.
+    ///
     /// # Examples
     /// ```
     /// use noex::prelude::*;
@@ -303,6 +321,13 @@ impl<S: GenServer> Start<S> {
     /// A child that exceeds its [`stop_timeout`](Self::stop_timeout) is killed. If the parent is
     /// killed, its owned children are killed too. If that happens at the time limit of a supervisor or
     /// of the node, the children that are not stopping yet first get one more second together.
+    ///
+    /// A child can itself be a supervisor. To stop many children concurrently, start them under a
+    /// `DynamicSupervisor`, and own that. A child that fails while it is being stopped is logged,
+    /// and the parent's `stop()` still returns `Ok`.
+    ///
+    /// If an entity starts again on the same node, it first waits for its previous children to
+    /// stop.
     ///
     /// # Time limits
     /// When a supervisor or the node kills the parent at its limit, the child that is being stopped
@@ -414,6 +439,9 @@ impl<S: GenServer> Start<S> {
 
     /// Sets the mailbox capacity. `NonZeroUsize::MAX` makes the mailbox unbounded, so a server that
     /// falls behind can use up all memory.
+    ///
+    /// Each attached stream can have one item in the mailbox, so keep the capacity well above the
+    /// number of streams. Otherwise no item is lost, but casts fail with `Full`, and calls wait.
     ///
     /// # Examples
     /// With a small mailbox, a producer finds out early that the server is falling behind:

@@ -190,6 +190,12 @@ impl DistributedSupervisorBuilder {
     ///
     /// A store outage doesn't count as a failure. Calls that reach a failing `init` return its
     /// error. On a node without this option, the child keeps restarting instead of moving on.
+    ///
+    /// A worker that takes longer than a second to fail is retried forever, so its tree stays. A
+    /// tree fails to start if one of its workers does. Suppose that one worker connects to a
+    /// database in `init`, and that database is down. Once the supervisor has given up, or its node
+    /// has stopped or crashed, the whole tree can be down until the outage ends. To keep the
+    /// healthy workers running, connect in a handler that retries, instead of in `init`.
     pub const fn move_after(mut self, failures: u32) -> Self {
         self.move_after = Some(failures);
         self
@@ -211,6 +217,8 @@ impl DistributedSupervisorBuilder {
     ///   database loses commits in a failover.
     ///
     /// The option applies to the children on this node. It has no effect without PostgreSQL.
+    ///
+    /// A worker below a `Supervisor` that is the distributed child does restart during an outage.
     pub const fn keep_running_in_store_outages(mut self) -> Self {
         self.runs_in_store_outages = true;
         self
@@ -229,6 +237,10 @@ impl DistributedSupervisorBuilder {
     /// A healthy child can be delayed too if nodes keep crashing for another reason. The same can
     /// happen if only one node still runs the supervisor, and the child's count is at least two and
     /// tied for the highest. Set this option on every node that runs the supervisor.
+    ///
+    /// noex spreads the children of each lost node over the other hosts, until only one child has
+    /// been on all the lost nodes. That takes at least three crashes, so run at least three hosts,
+    /// and have something restart them.
     pub const fn detect_late_aborts(mut self) -> Self {
         self.detects_late_aborts = true;
         self

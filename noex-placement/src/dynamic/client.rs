@@ -32,6 +32,15 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_mins(1);
 /// with any other [`CallError`], or if its future is dropped, the operation may still take effect.
 /// Retrying is safe.
 ///
+/// The methods time out after 60 s, unless you set a `timeout`. A child's `init` has a separate
+/// timeout, which you can shorten with `Start::timeout`. A child counts as `Running` while it
+/// is in `init`.
+///
+/// If you set `message_size_max` below 1 MiB, the list can be full sooner, because it is split
+/// into 64 pages by a hash of the ID, and each page is limited to a quarter of a message. After
+/// a network partition, the merged list of both sides can exceed 4 MiB. All children then keep
+/// running, but `start_child` fails until you have terminated enough of them.
+///
 /// # Examples
 /// ```
 /// use std::time::Duration;

@@ -23,6 +23,9 @@ const AUTO_PERCENT: usize = 80;
 /// `memory.max` and `memory.high` of cgroup v2, or from cgroup v1, and a percentage follows it if
 /// the container is resized. The metric `noex_memory_limit_bytes` has the resulting size.
 ///
+/// Use a size instead of a percentage if the node logs `no container limit is visible`, as with
+/// an ECS task limit on cgroup v2.
+///
 /// # Near a strict limit
 /// From about 85 % of the limit, the node stops one idle durable entity for each one that it
 /// starts, and more if memory usage still grows. Resident memory usually doesn't shrink, because

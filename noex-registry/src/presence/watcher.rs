@@ -68,6 +68,9 @@ impl<N: AsRef<str>> Group<N> {
 /// gone, or that its value is no longer a `T`. Changes are not queued, so a slow watcher skips
 /// intermediate values. The stream ends when its node stops.
 ///
+/// Each watcher keeps its own member list, and decodes every change. A member also appears in
+/// the group's `members()`, and its joining and leaving cause a `GroupEvent`.
+///
 /// # Failures
 /// - When a node stops, its members are gone as soon as it hands over its registered names. From
 ///   then on, `enter` and `set` do nothing on that node.

@@ -89,8 +89,24 @@ impl<N: AsRef<str>> Group<N> {
 /// - A durable handler has published, but its commit wasn't confirmed. The group's listeners get
 ///   `Missed`.
 ///
-/// Both size limits are lower if `memory_budget` is below 256 MiB. `noex::guide::publishing` lists
-/// the rare cases in which values are lost without `Missed`.
+/// Both size limits are lower if `memory_budget` is below 256 MiB.
+///
+/// # Losses without `Missed`
+/// In these cases, a listener can lack values without getting `Missed`:
+///
+/// - A `NodeLocal` value can't be serialized, so it only reaches listeners on the publisher's
+///   node.
+/// - `publish` is called without a current node, as on a plain thread if there is no default
+///   node. noex logs `value_not_published`.
+/// - The publisher's node is unreachable, but not yet considered down. Either the values arrive
+///   late, or `Missed` arrives once the node is down.
+/// - A node keeps publishing after it was reported down, and never rejoins.
+/// - The listener's node restarts without seeds, and the publisher stops before the cluster has
+///   reconnected to that node.
+/// - A task publishes at the very end of a shutdown, after its node has announced that it is
+///   leaving. noex logs a warning. This last phase takes up to 3 s if another node doesn't
+///   answer. To avoid the loss, have publishing tasks stop when `shutdown_signal()` completes,
+///   or run them under a supervisor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("published values may have been missed")]
 #[expect(clippy::exhaustive_structs, reason = "programs match `Err(Missed)`")]
@@ -101,6 +117,10 @@ noex_core::exit_reason_from!(Missed);
 /// A [`Stream`] of the values that are published to a group. Created by [`Group::listen`].
 ///
 /// A slow listener does not delay other listeners. The stream only ends when its node stops.
+///
+/// A listener on the publisher's node normally gets a clone, with its `#[serde(skip)]` fields
+/// intact. But if the clones that are waiting to be read take too much memory, noex can
+/// serialize the value instead. The skipped fields then arrive with their default values.
 ///
 /// # The memory of unread values
 /// A node keeps up to about 64 MiB of encoded values that its listeners haven't read yet. It never

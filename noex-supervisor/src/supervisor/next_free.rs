@@ -37,6 +37,10 @@ type Starter = fn(&NextFree) -> Result<Pid, CallError>;
 /// free, messages wait in a shared queue, in arrival order. The queue is an additional child of the
 /// pool's supervisor, and is started when the first message is sent.
 ///
+/// The dashboard shows each queue as a process with a name such as `pricing.next_free`, and the
+/// gauge `noex_pool_queue_messages` has the backlog for each type of workers.
+/// `fail_on_overload` has no effect on the queue.
+///
 /// # Delivery
 /// - A worker gets one message at a time, so a crash only loses that message.
 /// - A call that times out in the queue fails with [`CallError::Full`], which tells the caller that

@@ -78,6 +78,18 @@ impl ChildSpec {
     /// To run a supervisor as the remote child, or to set start options, implement [`RemoteStart`].
     /// A `DistributedSupervisor` chooses nodes itself, and can't start a remote child.
     ///
+    /// # Failures
+    /// | event | result |
+    /// |---|---|
+    /// | The child crashes, or its `init` fails. | The strategy and the backoff apply. The supervisor can't tell a bad message from another failure. |
+    /// | The child's `init` hangs. | The supervisor waits, and reports how long the child has been starting. To limit the wait, set a timeout in `RemoteStart`. |
+    /// | The child's node crashes, or the connection to it is lost. | The children restart on newly chosen nodes. Where a restart limit applies, this counts as one restart, however many children ran there. So does the loss of several nodes within one detection time, unless a further loss only affects children that were started since. |
+    /// | The child's node stops gracefully. | The child handles its queued messages, and runs `terminate`. Permanent and transient children then restart elsewhere, which does not count towards the limit. |
+    /// | The supervisor is killed, or its node is lost. | Each node stops that supervisor's children concurrently, and kills any that exceed their `shutdown` time. A child that is still in `init` is killed immediately. |
+    ///
+    /// While a child is on standby, `start_child` and `restart_child` return an error. A
+    /// `DynamicSupervisor` accepts remote children too.
+    ///
     /// # Examples
     /// ```
     /// use noex::prelude::*;

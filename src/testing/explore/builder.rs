@@ -200,6 +200,36 @@ pub fn explore<'a, M: Clone + 'static>(
 /// - `publishes to`, `gets from`: a value is published, or a listener receives a value or `Missed`.
 /// - `enters`, `leaves`, `sees in`: presence changes, or a watcher sees the change.
 /// - `host1 old`: the host runs the previous version.
+///
+/// # Waiting in a scenario
+/// - **Prefer `quiet` to `until`.** If you do use `until`, give it a `timeout` of two days,
+///   because faults can delay work by many hours.
+/// - **Simulate webhooks in the scenario.** Wait until the mock has received the charge, for
+///   example through a `watch` channel. Then make the call that the webhook would make.
+///
+/// # Bugs that it finds
+/// `explore` finds the following kinds of bugs, provided that your scenario has assertions on
+/// the affected state:
+///
+/// - **Supervision.** A server has no supervisor, or is not restarted together with a server
+///   that it has set up. Code keeps a pid after a restart, or a linked helper takes down its
+///   owner.
+/// - **Races.** Two servers call each other, or another message arrives between a read and a
+///   write. A cast is overtaken by a message through a third server. Code checks that a name is
+///   free and then registers it, or uses a name as a lock.
+/// - **Lost data.** A field or an in-memory timer is lost in a move, or a listener ignores
+///   `Missed`. A durable state is changed through `&self`, or depends on a `#[serde(skip)]`
+///   field.
+/// - **Effects outside the commit.** A durable handler has external side effects, or relies on
+///   a task, an in-memory timer, a plain cast or a continuation. A call is retried with a new
+///   ID.
+/// - **Assumptions about time.** Code expects a timer to fire on time, or a durable message to
+///   arrive before another message. A late message recreates a deleted entity, or a start sets
+///   a recurring timer that a handler had cancelled.
+/// - **Jobs.** A step sends a request without an ID, reuses an ID, or returns a final rejection
+///   as an `Err`. A job branches on a value that it reads outside a step, or a request of an
+///   interrupted attempt arrives late. The entity assumes that `GaveUp` means no effect, or
+///   that `cancel_job` stops a job that has started.
 #[must_use = "a search does nothing unless it is awaited"]
 pub struct Explore<'a> {
     closures: Box<dyn Closures + 'a>,
@@ -240,6 +270,22 @@ impl<'a> Explore<'a> {
     /// The test prints a warning if one version drops a field or an argument when decoding. This
     /// happens when you rename a field or an argument that has a default value. Add
     /// [`deny_warnings`](Self::deny_warnings) to turn the warning into a test failure.
+    ///
+    /// If you copy the old servers into a module, import their client traits anonymously, as in
+    /// `use old::WalletClient as _;`, so that the names don't clash. One mock has to serve both
+    /// versions of your program, but each version declares the mocked trait separately. So define
+    /// the mock in the test, and implement both traits.
+    ///
+    /// # What the test can't find
+    /// | bug | why no run fails | what finds the bug |
+    /// |---|---|---|
+    /// | A job function is removed or renamed while it still has jobs. | The old host always comes back and runs the jobs. | a warning from `explore`, and checking the store |
+    /// | A server's only cast handler is removed while timers for it are pending. | The old host comes back and fires the timers. | checking the store |
+    /// | One of several server types changes its `protocol`, or has no `protocol` and is renamed. | The server appears to exist in only one version. | a warning from `explore` |
+    /// | Data from an earlier release fails to load. | Each run starts with an empty store. | checking the store |
+    /// | A dropped field is `None` during the test. | `explore` only warns when a value is lost. | a scenario that sets every `Option` to `Some` |
+    /// | A field is dropped, and the test has few runs. | No fault happens to move the state to the other version. | more runs |
+    /// | A field with a default is renamed inside an argument, a reply or a step's value. | The other version silently reads the default, and `explore` never warns about these fields. | only an assertion in your scenario |
     ///
     /// # Panics
     /// Panics if the parameter type of `host` is not the type of the test's mock.
@@ -289,6 +335,21 @@ impl Explore<'_> {
     /// part of the program that injected faults can't reach, such as work done after the last call
     /// to `quiet`, or a task spawned with `tokio::spawn`. By default, a blind spot fails any test
     /// that injects faults into [all servers](Self::faults).
+    ///
+    /// | cause of the blind spot | what to do |
+    /// |---|---|
+    /// | The scenario changes something after the last `quiet`. | Await `quiet` after the change. A final check may repeat a call made before `quiet`, unless the call stores a message, a timer or a job. |
+    /// | The scenario calls `host`, or starts all servers itself. | Start the servers in the `host` closure. |
+    /// | A timer is set from `SystemTime::now()`, but the simulated clock starts in 2023. | Use `cx.now()`. |
+    /// | A handler or a job calls `tokio::spawn`, and the task would survive a simulated crash. | Use `cx.spawn` or `noex::spawn`. |
+    /// | A `blocking` server runs on its own thread, so its timing is not reproducible. | Replace the server with a mock. |
+    /// | None of the chosen faults applies, such as `Failure` in a program without steps or requests. | Choose other faults. |
+    /// | Entity keys differ between runs, so the faults miss their targets. | Use fixed keys or UUIDs. |
+    /// | With `.previous`, no server or job function was used by both versions. | Give each server the same `protocol` in both versions, and use one copy of noex. |
+    ///
+    /// No faults are injected after the last `quiet`, so a later call to a `&mut self` handler is a
+    /// blind spot. In a hand-written `GenServer`, `explore` can't tell which calls change the
+    /// state, so such a call only counts if its handler sends a message.
     pub const fn allow_blind_spots(mut self) -> Self {
         self.allows_blind_spots = true;
         self

@@ -11,6 +11,16 @@
 // - Bytes that are read, and bytes of the oldest unanswered request that are written, renew the
 //   deadline. After `ANSWER_TIMEOUT` without such progress, the server exits, and all waiting calls
 //   fail with that reason.
+//
+// When you change this client, keep these points in mind:
+//
+// - A caller still has its own timeout, so a large request can need a longer one. If a caller
+//   gives up, its answer is dropped, and later answers still reach the right callers.
+// - With TLS or a `BufWriter`, also await `flush()` when the buffer has run empty. Do that in
+//   the same branch as the write, so that the server keeps reading, and keep a flag in the
+//   state until the flush has finished.
+// - With `tokio-util`, a `FramedRead` of the read half can replace the parsing. Its `next` is
+//   cancel-safe too.
 
 use std::collections::VecDeque;
 use std::io;

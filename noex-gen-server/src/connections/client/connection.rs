@@ -28,6 +28,12 @@ const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// A [`Stream`] that yields a snapshot from a server, and then the values that the server pushes.
 /// Dropping the stream disconnects from the server.
 ///
+/// A connection keeps the server's address in order to reconnect, so that address must own its
+/// name: write `Global(name.clone())`, not `Global(&name)`.
+///
+/// `recv` returns `None` if the server has closed the connection or rejected a reconnect, or if
+/// a durable entity was deleted. `end_reason` tells these cases apart.
+///
 /// # Delivery
 /// After a snapshot, the client receives every pushed value in order, unless a new snapshot
 /// replaces those values. The client gets a new snapshot if the server restarts or moves to another
@@ -74,6 +80,18 @@ const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// 2 s. Each node lets at most eight of its clients reconnect to one server at a time, so ordinary
 /// calls get through in between. The other clients wait in a queue, and their timeout restarts
 /// whenever the server answers any client on their node.
+///
+/// # Deployments
+/// You can rename the `#[connect]` handler freely, because its name is not sent.
+///
+/// A client that can't decode a pushed value recovers by fetching a new snapshot, which doesn't
+/// change the list of clients. So if the `#[connect]` handler itself pushes a value, all
+/// clients must be able to decode that value. Otherwise an older client asks for snapshots in a
+/// loop.
+///
+/// Switching a running program from publish/subscribe to connections takes two deployments.
+/// First, add the `#[connect]` handler, and have the server both push and publish each update.
+/// Once all nodes have the handler, switch the clients to connections.
 ///
 /// # Examples
 /// ```

@@ -83,6 +83,9 @@ impl<S: GenServer + HasConnections> Context<S> {
     /// Like [`push_all`](Self::push_all), but only sends to the connections with this label, if
     /// there are any.
     ///
+    /// A value is encoded once and cloned for each client, so wrap large values in an `Arc`. Even
+    /// with `#[connect(uncommitted)]`, snapshots and `close` wait for the commit.
+    ///
     /// # Examples
     /// A chat room, whose connections are labelled with the user's name:
     /// ```
@@ -163,6 +166,13 @@ impl<S: GenServer + HasConnections> Context<S> {
     /// another node, the list is empty until the clients reconnect; see
     /// [`has_all_connections`](Self::has_all_connections).
     ///
+    /// The `#[presence]` handler runs 250 ms after the last change to this list, and at most 1 s
+    /// after the first change. It also runs after each start, once the server has handled any
+    /// messages from before a move or restart. The handler may modify the state, but if it always
+    /// panics, the room keeps restarting for as long as it has clients. The list can also be too
+    /// long, because the clients of a crashed node stay in it until noex notices that the network
+    /// connection is lost.
+    ///
     /// # Examples
     /// See [`push`](Self::push).
     #[must_use]
@@ -183,6 +193,9 @@ impl<S: GenServer + HasConnections> Context<S> {
     /// down, nor for 25 s after clients were cut off by a move, a restart, or the shutdown or loss of
     /// their node, nor for 25 s after the state was loaded from the store. The `#[presence]` handler
     /// runs again if the list is still empty after that time.
+    ///
+    /// A connection that your program drops after it has received the shutdown signal counts as cut
+    /// off.
     ///
     /// # Examples
     /// See [`push`](Self::push).

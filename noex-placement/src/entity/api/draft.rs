@@ -21,6 +21,14 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 ///
 /// <span class="stab portability">Requires the `entities` feature (on by default)</span>
 ///
+/// A retry skips finished steps, so their text isn't streamed again. To restore it, return the
+/// text from each step, and pass the stored value to `show`.
+///
+/// To send clients a type of your own, implement `From<Piece>` for it. `draft.add` then
+/// converts automatically, but you convert the result of `draft.whole` yourself. If
+/// `draft.whole` returns `None`, a client keeps the text that it shows. After the owner has
+/// moved or crashed, clients get the text so far about a second after it restarts.
+///
 /// # Examples
 /// ```
 /// use std::time::Duration;

@@ -27,6 +27,33 @@ use crate::entity::table::Table;
 /// entities are lost, and each entity starts again on its next use. A durable state survives both
 /// moves and crashes.
 ///
+/// # Starts and restarts
+/// A published value doesn't start an entity, so a stopped entity misses that value.
+/// `.if_exists()` still wakes a stopped durable entity, which exists in the store. For a cast,
+/// write `noex::cast_wait(&wallet).deposit(5).if_exists().await`, and for a durable message,
+/// `store.deliver(Wallet::of(7), |to| to.if_exists().deposit(5))`.
+///
+/// A durable entity with a plain timer, a task, a stream, a `#[next]` method or connected
+/// clients is restarted automatically if a move or a panic interrupts that work. It can also be
+/// restarted if it panics just after such work has finished.
+///
+/// | after | the entity restarts |
+/// |---|---|
+/// | a move | immediately, on the new node |
+/// | a call or cast that panics or fails, or a commit that the store rejects | within a few seconds, however often a client causes this |
+/// | a failed start, a kill, or a failure in the entity's own timers, streams, events or `cx.cast_when` tasks | after a backoff that doubles from 0.1 s |
+/// | a lost lease, or a store outage | after the same backoff, at most 30 s, however often this happens |
+/// | `stop()`, an idle stop, a stop to make room, or `delete_state` | only when it gets a message |
+/// | a node crash, the shutdown of a node that is cut off from the others, or the shutdown of all nodes | only when it gets a message, so give it a recurring timer |
+///
+/// The backoff never delays a message, except for 0.1 s after a failed event that left messages
+/// in the mailbox.
+///
+/// After ten failures in a row, noex stops restarting the entity, and logs
+/// `entity_not_restarted`. The count resets once the entity has run for 30 s. Kills, rejected
+/// commits and failures in a cast from the same node have a separate count, which also resets
+/// when a message starts the entity.
+///
 /// # Examples
 /// ```
 /// use noex::prelude::*;

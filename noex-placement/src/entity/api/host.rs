@@ -32,6 +32,10 @@ const BATCH_SIZE: usize = 32;
 /// Awaiting a `Host` starts a [`DistributedSupervisor`], which shards the keys across this node and
 /// the other nodes that host the type. If the supervisor exits, the entities on this node stop too.
 ///
+/// A node can keep track of 16,384 other nodes, and an entity type can spread over 1,024 hosts.
+/// Clusters of 1,000 nodes have only been simulated. In practice, the number of running
+/// entities is limited by memory, and the number of stored entities by disk space.
+///
 /// # Examples
 /// Each entity's `init` receives the key, followed by the value that was passed to `host`:
 /// ```
@@ -98,6 +102,10 @@ impl<E: Entity> Host<E> {
     ///
     /// Entities that move to this node or restart are always accepted, even at the limit.
     ///
+    /// Durable entities that were used only once are stopped first, so a crawler doesn't evict the
+    /// popular ones. An entity with a plain timer, a task or a stream is only stopped as a last
+    /// resort, and one with connected clients never is.
+    ///
     /// # Entities that hang
     /// An entity can't be stopped while its handler hangs. So 10 % of the limit is reserved for
     /// entities that calls start, unless the limit is 1 or 2. While hung entities use less than the
@@ -121,6 +129,15 @@ impl<E: Entity> Host<E> {
     /// If casts can arrive faster than an entity handles them, set the capacity to about the number
     /// of messages that the entity handles per second. Calls to the entity then wait no longer than
     /// about a second.
+    ///
+    /// Two kinds of messages can exceed the capacity:
+    ///
+    /// - casts from a durable server, because they are sent after its commit, when they have
+    ///   already returned `Ok`;
+    /// - calls with an ID or with `if_exists`, if they come from the entity's own node.
+    ///
+    /// When an entity's mailbox is full, a call waits on the caller's node, and fails with `Full`
+    /// if there is no room by its deadline.
     pub const fn mailbox_capacity(mut self, messages: NonZeroUsize) -> Self {
         self.mailbox_capacity = messages;
         self

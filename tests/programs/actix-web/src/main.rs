@@ -1,4 +1,19 @@
 //! A chat server with actix-web. `docs/guide/in-an-existing-program.md` explains it.
+//!
+//! The message stream of an actix-ws WebSocket is not `Send`, so it can't move into a server.
+//! Keep the stream in a task on the worker, started with `rt::spawn`. For a server for each
+//! socket, as with `actix-web-actors`, give a `local` server a clone of the `Session`, and have
+//! the task pass each frame to that server with a call. The task also watches the server's
+//! `ended()`, and awaits its `stop()` when the socket closes.
+//!
+//! Each WebSocket task has to await `shutdown_signal()` too, because actix-web waits for open
+//! connections. Await the signal between two messages, and not around the whole loop, which
+//! would cancel a running call. Send any answers that are still on their way before you close
+//! the socket.
+//!
+//! A test that runs a real `HttpServer` in its own process has to pass its node to the routes,
+//! for example in `web::Data`. The routes then wrap their use of noex in `node.within(…)`, and
+//! start servers with `.on(&node)`.
 
 use std::time::Duration;
 
