@@ -125,6 +125,22 @@
 //! If you drain the only node that hosts an entity type, the type's jobs keep running there. If you
 //! stop that node, it starts no new jobs, and waits for its running attempts. These may begin
 //! further steps for 4 s, so that short jobs finish. With `NOEX_JOB_STOP_TIMEOUT`, they begin none.
+//!
+//! # Retries, crashes and partitions
+//! So that jobs don't all retry together, noex adds a jitter to the delay of [`Failure::after`]: up
+//! to a quarter of the delay, or up to a second if the delay is short.
+//!
+//! Retrying a parked job resets its failure count to 1.
+//!
+//! When a job aborts the whole program, for example with a stack overflow, noex can't tell which of
+//! the running jobs did it. A job that was running during three crashes becomes a *suspect*, and
+//! noex runs the suspects in groups, one group at a time. If the crashes continue, each suspect
+//! runs alone, for up to 10 minutes before the next one starts. Jobs that start after the crashes
+//! don't wait for the suspects.
+//!
+//! In a network partition, a function can exceed its `limit` briefly if other nodes notice the
+//! partition before the node that runs the jobs does, and for as long as only the smaller side can
+//! reach the store.
 
 pub use noex_durable::{Failure, JobError, StepId};
 pub use noex_gen_server::durable::{HasJobs, JobId};

@@ -362,6 +362,30 @@ pub use noex_gen_server::{
 ///     tracing::info!("running");
 /// }
 /// ```
+///
+/// # When a shutdown cuts work off
+/// Work that is still running is cut off at these times after a signal:
+///
+/// | second | what is cut off |
+/// |---|---|
+/// | 9 | Job steps are interrupted, and run again. A busy distributed child is killed if it has to move and isn't `movable`. This leaves 9 s for your supervision tree. |
+/// | 14 | The other busy distributed children are killed. On their last host, they drop their remaining messages a second earlier, and run `#[terminate]`. |
+/// | 16 | Servers drop their remaining messages, and run `#[terminate]`. One that is asked later gets a part of the time left. |
+/// | 19 | The supervisor or server that is still stopping is killed, unless it has only just been asked. |
+/// | 20 | Busy entities are killed. |
+/// | 21 | All remaining servers are killed. |
+///
+/// A shutdown without a signal or a request doesn't wait for `main`, so the cut-offs from second 14
+/// on come 5 s earlier. It takes up to 24 s only if that is needed to give your supervision tree
+/// its 9 s.
+///
+/// If standard error is blocked for a second during a shutdown, noex drops log lines. If the log
+/// stays blocked, noex forces the exit after 24 s, even if the deadline is lifted. Queued lines are
+/// written as long as the reader keeps reading, but only until 5 s after a signal.
+///
+/// A shutdown takes 20 to 24 s at most if `main` fails, a vital task dies, or the program calls
+/// `Node::stop`. If a signal arrives while `NOEX_STORE` is being opened, the store gets 1 s, `main`
+/// never runs, and the exit code is 0.
 pub use noex_macros::main;
 /// Turns a trait into a protocol: a set of calls and casts that different server types can accept.
 ///
@@ -722,6 +746,36 @@ pub use noex_macros::protocol;
 /// [`Exit`]: process::Exit
 /// [`NodeLocal`]: gen_server::NodeLocal
 /// [`PeerEvent`]: process::PeerEvent
+///
+/// # Compatibility between releases
+/// For servers that are named by their path, noex keeps the paths of its own public types.
+///
+/// To look up a generic server by name, include its type arguments:
+/// `Latest::<Price>::at(Global("latest"))`. A generic trait takes its name from a constant too, as
+/// in `#[noex::protocol(name = T::SINK)]`. With several type parameters, implement the constant's
+/// trait for a tuple of them, and write `<(K, V)>::SINK`. An empty name fails to compile, but noex
+/// doesn't check that names differ.
+///
+/// If a type is already deployed without a name, print its name with the old build, and copy it
+/// exactly: `Latest::<Price>::protocol()` for a server, or `std::any::type_name::<dyn Sink<u64>>()`
+/// for a protocol, whose name begins with the keyword `dyn` and a space.
+///
+/// These changes of a handler don't change its messages:
+///
+/// - Reorder handlers or parameters.
+/// - Add or remove `async`, `mut`, `cx` or a returned `Flow`, or switch between `&self` and
+///   `&mut self`.
+/// - Add or remove `r#`, or underscores around a name, as in `_reason` and `type_`.
+/// - Switch between `T`, `Box<T>` and `Arc<T>`, between `String` and `Arc<str>`, or between
+///   `Vec<u8>` and `Bytes`.
+/// - Switch between returning the reply and taking a `ReplyTo`, or rename the `ReplyTo`. The
+///   exception is a call whose other arguments contain further `ReplyTo`s, because nodes then find
+///   the caller's by its name. Don't rename that parameter, and if you introduce it, name it
+///   `reply`.
+///
+/// You can keep a `rename` attribute permanently. To get rid of it, deploy three times: first with
+/// `#[serde(rename = "old", alias = "new")]`, so that all nodes accept the new name, then with only
+/// `#[serde(alias = "old")]`, and finally without the attribute.
 pub use noex_macros::server;
 pub use noex_placement::DistributedSupervisor;
 pub use noex_placement::{MemoryLimit, MemoryLimitError};

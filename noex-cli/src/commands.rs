@@ -93,6 +93,32 @@ sure that your failover manager treats it as the leader. To use the promoted ser
 the old primary. STORE has the same format as NOEX_STORE.
 
 Exit status: 0 on success, 1 if there is no promoted standby, 2 if the store can't be changed.";
+const OUTPUT: &str = r#"Output:
+Each result is one line of JSON. Sizes are in bytes, and times are milliseconds since 1970.
+A state's `version` counts how often it was written. `show` with a key adds the `view`, the `log`
+with its 20 `newest` entries, and up to 256 `waiting` timers and messages (see `more_waiting`).
+`show --all` prints up to 256 lines for each `what`, and its first line's `more` says what is left out.
+A message's `since` is when it was sent or is due, and `failures` is 0 if an operator parked it.
+`retry_at` equals `since` if the backoff was skipped, or a job only waits for the turn of its key.
+A job has its entity in `sender` and its arguments in `cast`. In a count, each job has one status.
+A `shape` is null if it was accepted, but has not started yet.
+
+Values that JSON can't represent:
+  {"$bytes":"00ff"}             bytes, a UUID, a big-endian 128-bit number, or invalid UTF-8;
+                                a state with unusual values may show an array of numbers instead
+  {"$map":[[1,"a"],[2,"b"]]}    a map with non-string or duplicate keys, or one key that starts with $
+  {"$float":"NaN"}              NaN, and likewise "inf" and "-inf"
+  {"$some":null}                Some(None) or Some(())
+  {"$ext":[5,{"$bytes":"01"}]}  a MessagePack extension
+  {"$invalid":"c1"}             bytes that are not one value, or more than 128 levels of nesting
+
+Keys:
+Write an entity key or a `per` key as any noex tool prints it, or a UUID or IP address as its usual
+string. Other types that are only strings in JSON work as strings only in a `per` key.
+A struct that is written as an object can be ambiguous. `show` and `log` try up to 256 orders of its
+fields, but `delete` and message filters need the array.
+Write an empty Option as null. Write a 128-bit number as {"$bytes":"..."} in an entity key, and never
+like a UUID in a `per` key. To resume, set or reset a key, spell it as when you paused or limited it."#;
 
 pub(crate) fn command() -> Command {
     let address = Arg::new("ADDRESS").help(ADDRESS);
@@ -260,6 +286,7 @@ fn store_command() -> Command {
     let show = "Print stored states; with a key, also print its view, log and messages";
     Command::new("store")
         .about("Inspect, copy, back up or migrate a store, and manage its messages and jobs")
+        .after_long_help(OUTPUT)
         .subcommand_required(true)
         .arg_required_else_help(true)
         .subcommands([

@@ -24,6 +24,14 @@ const PRINT_INTERVAL: Duration = Duration::from_secs(2);
 
 const HELP: &str = "\
 This command requires NOEX_HTTP_TOKEN. When a node restarts, its share is reset to NOEX_SHARE.
+Each selected node needs NOEX_HTTP. If two programs have the version, write --version 'shop 1.5.0'.
+Unless the share is `off`, a version that all nodes, or all ordinary nodes, run is rejected.
+
+--wait waits for entities and jobs, but not for singletons, or for the rebalancing after `off`.
+Only at 0% does it wait for slots that can't move, or that no ordinary node can run. A host requests
+slots once it has run for 10 s, and gets none from a host with a newer state format. The wait can
+overrun --timeout by about 5 s if a node stops answering, and fails if a node stops or gets another
+share meanwhile. It is safe to repeat the command.
 
 Exit status: 0 on success, 1 if --wait fails, 2 if a share could not be set.";
 

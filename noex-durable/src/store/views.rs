@@ -29,6 +29,8 @@ impl Store {
     /// is recomputed from the stored state. If the view can be neither decoded nor computed, it is
     /// logged and skipped.
     ///
+    /// Tuple keys are compared field by field.
+    ///
     /// # Errors
     /// Returns [`StoreError::Unavailable`] if the store does not answer, or [`StoreError::Codec`]
     /// if `after` can't be encoded.

@@ -105,6 +105,21 @@ impl Store {
     /// if an earlier version used string keys, no call can reach the state until you move it to a
     /// new key. The check can't tell these cases apart.
     ///
+    /// # Exit code, refusals and warnings
+    /// The exit code of `NOEX_CHECK_STORE=1` is 3 if everything loads, but the program might drop
+    /// or ignore data: stored fields, a type or a job function that it lacks, an undecodable step
+    /// whose name is built with `format!`, or states under a string key although the key type is
+    /// not a string.
+    ///
+    /// A type that conflicts with the recorded shapes fails to start with `StartError::Init`,
+    /// unless it has no stored states. Running nodes are not affected. A dynamic child is compared
+    /// when the first child of its type starts on a node. If it is refused, that child fails, and
+    /// the program keeps running.
+    ///
+    /// A node logs `field_dropped` for at most 32 fields of a server type. Of the states that come
+    /// from other nodes, it only checks a sample, without those that exceed 1 MiB or change their
+    /// format.
+    ///
     /// # Errors
     /// Returns [`StoreError::Unavailable`] if the store does not answer.
     ///

@@ -84,6 +84,10 @@ impl MessageFilter {
     /// `owner` is the protocol name of the entity type that defines `function`. The owner of a job
     /// counts as its [`sender`](Self::sender).
     ///
+    /// You can't filter jobs by their arguments, but the `cast` field of a listed job holds their
+    /// first 4 KiB as a string. noex can't report a job's position in its queue. To estimate it,
+    /// count the function's jobs when you enqueue, which may have to read all of them.
+    ///
     /// # Examples
     /// ```
     /// use noex::job::JobId;

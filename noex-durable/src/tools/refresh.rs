@@ -67,6 +67,9 @@ impl Store {
     /// sets or handles an alarm before its state changes, it writes the values back to the store.
     /// You should therefore run `check` again afterwards.
     ///
+    /// A path consists of the stored names of fields and variants. Lists, maps and options add
+    /// nothing to it, so `cards.pin` is the `pin` of each element of `cards`.
+    ///
     /// # Errors
     /// Fails with the same errors as [`refresh`](Self::refresh).
     pub async fn drop_fields<S: GenServer>(

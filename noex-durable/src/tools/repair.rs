@@ -47,6 +47,17 @@ impl Store {
     /// another program is still running the server with the old state, that server keeps using the
     /// old state until its next write, which is rejected.
     ///
+    /// # Changes that have gone unnoticed
+    /// If a rename from `nick` to `name` has gone unnoticed, each state keeps `nick` until a
+    /// handler changes it, and `#[serde(alias = "nick")]` recovers the value. But a starting server
+    /// stores the default for `name`, unless that default is empty. With both names stored, serde
+    /// fails with "duplicate field". Then either change the field back to its old name, or repair
+    /// the state with a type that has only the old name.
+    ///
+    /// If a changed key has gone unnoticed, move each state yourself. Read it with `store.read` and
+    /// a key of the old type, and send its data to the new entity. Then find its entry in
+    /// `store.states`, and pass that entry to `delete_broken` in place of a key.
+    ///
     /// # Errors
     /// - [`StoreError::Codec`] if the state has a newer format or is not an `Old`, if the new state
     ///   or its view can't be stored, or if the new state would be stored under a key that no call

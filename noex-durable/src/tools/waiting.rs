@@ -158,6 +158,9 @@ impl Store {
     /// Side effects that an aborted handler caused outside its commit, such as a request to another
     /// service, are not rolled back.
     ///
+    /// Like discarding, parking doesn't affect messages or jobs that are added while it runs, but
+    /// does affect new matching timers.
+    ///
     /// # Errors
     /// Fails with the same errors as [`messages`](Self::messages), and with
     /// [`StoreError::Unavailable`] if jobs keep restarting. Some of the messages may have been

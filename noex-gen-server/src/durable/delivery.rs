@@ -52,6 +52,15 @@ impl<S: GenServer> Context<S> {
     /// in between. That handler is slowed down while it is more than 1,024 messages ahead of a
     /// receiver that is making progress.
     ///
+    /// # Parked messages
+    /// A parked message or job counts as parked until an attempt succeeds or, for a job, stores a
+    /// step. If more than 45,000 messages of one kind or jobs of one function have failed or are
+    /// parked, noex spreads the attempts out to fewer than 50 per second on average.
+    ///
+    /// If a handler aborts the program, other messages that ran at the same time are not parked. To
+    /// find the culprit, each receiver commits up to 256 waiting messages one by one after any
+    /// crash of its node, which is slow on a busy store.
+    ///
     /// # Errors
     /// If the cast can't be stored, the server exits instead of committing. That happens in these
     /// cases:
@@ -171,6 +180,17 @@ impl<S: GenServer> Context<S> {
     /// The handler's changes to the state are applied exactly once. If the handler fails, the timer
     /// is retried like a durable [message](Self::deliver), without delaying anything else.
     ///
+    /// # Lookups and backlogs
+    /// A handler can't look up its timers, so keep a flag in the state if it needs to know whether
+    /// one is set. `Store::messages` lists timers, each with its due time in `since` and its
+    /// previous run in `last_run`.
+    ///
+    /// If many timers fall due together, a timer that is due later doesn't wait for that backlog.
+    /// If its entity is running, it fires within 2 s, unless the entity is busy or the store is
+    /// overloaded. Otherwise, the entity waits in a separate queue, which takes turns with the
+    /// backlog. That queue holds up to a thousand entities, and beyond that, those that have waited
+    /// longest move to the backlog.
+    ///
     /// # Errors
     /// Fails in the same way as [`deliver`](Self::deliver), and also if `name` is longer than 256
     /// bytes.
@@ -267,6 +287,13 @@ impl<S: GenServer> Context<S> {
     /// A failed run is retried like a durable [message](Self::deliver), but no later than the next
     /// scheduled run. The timer is only parked if its handler keeps aborting the program, or if the
     /// program can't read the timer's schedule.
+    ///
+    /// # The first and the last run
+    /// A recurring timer first fires after one period, or at the next cron time. To also run
+    /// immediately, add a [`schedule`](Self::schedule) with `Duration::ZERO` to the call that
+    /// creates the timer. To start later, or to stagger many timers, call `repeat` when a one-shot
+    /// timer fires. To stop after some runs or at a date, check a counter or [`now`](Self::now),
+    /// both in the timer's handler and in `#[continue_]`.
     ///
     /// # Errors
     /// Fails in the same way as [`schedule`](Self::schedule).

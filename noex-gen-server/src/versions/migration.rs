@@ -31,6 +31,16 @@ use super::state_codec::Digest;
 /// trip through that function and the `from` function. It writes the new format if the `to`
 /// function panics, or if `from` returns random values.
 ///
+/// # Later fields and ordered maps
+/// A field that a later release has added to a durable state goes away with its struct, for example
+/// when a handler removes the map entry. If a handler replaces a struct, as with
+/// `*self = Self::default()`, the new struct gets the later fields of the old one. To erase them,
+/// use `cx.delete_state()`.
+///
+/// If the order of a map matters, use an ordered map in the old type too. The check whether a state
+/// fits ignores the order of map entries, so a downgrade from an `IndexMap` to a `HashMap` loses
+/// the order.
+///
 /// # Examples
 /// ```
 /// use noex::gen_server::{Migration, StateCodec};

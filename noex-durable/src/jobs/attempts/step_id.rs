@@ -9,6 +9,31 @@ use serde::{Serialize, Serializer};
 /// that the step calls, as the `.id()` of a call or as an idempotency key. It is displayed as a
 /// UUID.
 ///
+/// # After a restore
+/// | a job that | step IDs after the restore |
+/// |---|---|
+/// | is in the backup | the same |
+/// | is started by a timer or a durable message in the backup | the same, if the job's arguments are unchanged |
+/// | follows from a job, timer or message in the backup, through a chain of messages, job results, or timers for a fixed time | the same, if all arguments along the chain are unchanged |
+/// | has different arguments, such as the current time, or a sum that the restore has changed | new |
+/// | follows from a timer that was set after the backup, with a `Duration` | new |
+/// | follows from a call, a plain cast, an alarm, `init` or `#[continue_]` after the backup | new |
+///
+/// The step IDs of a recurring timer's job depend on the run's scheduled time. If a nightly timer
+/// has fired three times since the backup, it fires only once after the restore, and its job gets
+/// the step IDs of the first of those nights. Calling `repeat` again keeps a restored timer's step
+/// IDs. Calling `schedule` again replaces the timer, so the jobs that follow can get new ones.
+///
+/// You also need an idempotency key of your own in these cases:
+///
+/// - Since the backup, you have renamed the job function, which changes the step IDs.
+/// - Since the backup, you have added `limit`, `rate` or `per` to a job function that had none of
+///   these options, or removed all of them.
+/// - A recurring timer fires twice for the same scheduled time, for example because the clock was
+///   set back. Both jobs get the same step IDs, so the second looks like a duplicate.
+/// - You run your program on both the original store and a copy, with the same account at the
+///   provider. Jobs started by recurring timers get the same step IDs in both stores.
+///
 /// # Examples
 /// ```
 /// use noex::job::StepId;

@@ -33,6 +33,11 @@ use crate::{Call, Dest, GenServer};
 /// The request is encoded even if the server is on the same node. It can't contain the reply handle
 /// of another call.
 ///
+/// # Clocks
+/// On a node without a store, the deadline of a [`Call::once`] depends on the node's own clock. If
+/// that clock is more than 5 minutes behind, the call can fail with `Timeout` after a crash. If it
+/// is a day behind, every such call does.
+///
 /// # Errors
 /// - [`CallError::Timeout`] if the deadline passes. The call may have been executed, and can be
 ///   retried with the same [`id`](Call::id). If no attempt has reached the server, the call fails

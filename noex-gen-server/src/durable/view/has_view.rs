@@ -26,6 +26,13 @@ use crate::versions::contained;
 ///
 /// The NUL character is stored as U+FFFD, because PostgreSQL does not allow it in JSON.
 ///
+/// # What queries see
+/// SQL sees `null` instead of NaN or infinity. `Store::views` returns the original values.
+///
+/// Until a stored view is updated, SQL sees the old view, or none if the `#[view]` method is new.
+/// `Store::view` and `Store::views` do too, unless the view's fields have changed, in which case
+/// they compute the new view from the state.
+///
 /// # Examples
 /// ```
 /// use noex::prelude::*;

@@ -72,6 +72,10 @@ impl<E: Entity> Job<E> {
     /// if the attempt is interrupted before the value is stored. You should therefore pass the
     /// [`StepId`] to the external service as an idempotency key.
     ///
+    /// Call `job.shared()` before the step. `|id| job.shared().post(id, …)` doesn't compile (error
+    /// E0515), because the future borrows a clone that the closure drops. An async closure doesn't
+    /// have this problem.
+    ///
     /// # Errors
     /// Returns the error of `work`. After an error, this attempt starts no more steps. The error is
     /// only returned once all concurrent steps have finished, so that `try_join!` doesn't cancel

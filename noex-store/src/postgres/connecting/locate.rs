@@ -2,6 +2,29 @@
 //!
 //! An address is read as libpq reads it. If the reading of the first release leads to another place,
 //! a store can be there, so both places are examined before one is chosen.
+//!
+//! `PGDATABASE`, `PGPORT`, `PGUSER`, `PGOPTIONS`, `PGHOSTADDR` and `PGSERVICE` can change where a
+//! URL with a host leads:
+//!
+//! | without the variables, the URL leads to | with them, it leads to | the node |
+//! |---|---|---|
+//! | no store, or no such database | anything | follows the variables |
+//! | a store | the same store | follows the variables |
+//! | a store | no store, or an error | ignores the variables, and warns |
+//! | a store | a different store | fails, and reports both locations |
+//! | no server | a store, or no store | follows the variables, and warns |
+//! | a server that can't be examined | a store | follows the variables, and warns |
+//! | a server that can't be examined | no store | fails, and reports both locations |
+//!
+//! A server can't be examined if it is starting, is a standby, or rejects the login. If both
+//! locations are on one server, and only the first rejects the login, the node logs in as the
+//! second one's user, and searches the first database's system catalogs. If they show no other
+//! store, it follows the variables.
+//!
+//! An invalid or unsupported `PG…` variable stops a node from starting, unless the URL leads to a
+//! store without the variables. In that case, the node warns and uses that store. Of the variables
+//! that don't affect the location, it ignores only the bad one. An invalid `sslmode` or
+//! `sslrootcert` is always an error.
 
 use std::time::Duration;
 

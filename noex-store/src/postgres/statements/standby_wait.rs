@@ -2,6 +2,11 @@
 //!
 //! Otherwise a read could return a commit that the standby lacks, because its wait was cancelled or
 //! the server has restarted. And a former primary would answer with stale states.
+//!
+//! PostgreSQL only waits for the standby after a write. So once per batch of reads, noex commits an
+//! empty logical decoding message, which uses a transaction ID. Without the privilege to call
+//! `pg_logical_emit_message`, it locks a row instead, which uses up multixact IDs, and makes
+//! autovacuum freeze tables more often.
 
 /// A condition that is true if this user may use [`StandbyWait::Message`], as all may by default.
 pub(crate) const MAY_EMIT: &str = "(
