@@ -27,7 +27,7 @@ static PROPAGATOR: OnceLock<Propagator> = OnceLock::new();
 /// Call this function once, before the first request. The propagator applies to all nodes in the
 /// program. Any later call has no effect and returns `false`.
 ///
-/// See `noex::guide::traces` for OpenTelemetry implementations of both functions.
+/// The example `examples/traces/telemetry.rs` implements both functions for OpenTelemetry.
 pub fn set_trace_propagator(
     inject: impl Fn(&Span, &mut HashMap<String, String>) + Send + Sync + 'static,
     extract: impl Fn(&Span, &HashMap<String, String>) + Send + Sync + 'static,

@@ -1,6 +1,6 @@
 //! Pure: `Lineage`, which derives the seeds of what a handler stores from the row that it handles.
 //!
-//! AnAn alarm has no seed: nothing tells two alarms for the same time apart. Nor has a timer within
+//! An alarm has no seed: nothing tells two alarms for the same time apart. Nor has a timer within
 //! 64 bytes of the size limit, or a series that takes over the time of a timer which its process
 //! has set in the past. If that process ends first, the series has the seed of its run for that
 //! time. If a run rings twice while its first job is still stored, the two jobs can become one. A

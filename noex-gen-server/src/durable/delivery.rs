@@ -35,7 +35,7 @@ impl<S: GenServer> Context<S> {
     /// # Delivery
     /// The message is stored atomically with the sender's state. Its effect on the receiver's state
     /// is applied exactly once. Messages from one server to another keep their order. They are not
-    /// ordered relative to calls and plain casts. See "Delivery guarantees" in `noex::guide`.
+    /// ordered relative to calls and plain casts. See `noex::guide::guarantees`.
     ///
     /// The receiver's handler runs again if its node crashes before the handler's first commit.
     ///
@@ -68,7 +68,7 @@ impl<S: GenServer> Context<S> {
     /// - The cast contains a reply handle or a node-local value.
     /// - The cast is larger than 2 MiB, or can't be decoded as its own type.
     /// - One commit has more than 8,192 messages, timers and log entries, or more than 8 MiB of
-    ///   them. "Many receivers" in `noex::guide` shows how to reach more receivers.
+    ///   them. "Many receivers" in `noex::guide::recipes` shows how to reach more receivers.
     ///
     /// # Examples
     /// ```

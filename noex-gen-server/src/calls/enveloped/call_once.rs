@@ -27,8 +27,8 @@ use crate::{Call, Dest, GenServer};
 /// # Delivery
 /// The state change takes effect once, as does everything else in the same commit. If the handler
 /// is interrupted before it commits, it runs again, and repeats any calls and HTTP requests that it
-/// made. A retry can arrive after messages that the caller sent while waiting. See "Delivery
-/// guarantees" in `noex::guide`.
+/// made. A retry can arrive after messages that the caller sent while waiting. See
+/// `noex::guide::guarantees`.
 ///
 /// The request is encoded even if the server is on the same node. It can't contain the reply handle
 /// of another call.

@@ -21,7 +21,7 @@ impl Every {
     ///
     /// The five fields are minute, hour, day of the month, month and day of the week. If both day
     /// fields are restricted, a match in either field is enough. `@daily` and the like are accepted
-    /// too.
+    /// too, and `0 0 L * *` fires on the last day of the month.
     ///
     /// A step such as `*/7` also restricts a day field, unlike in cronie and Vixie cron. So
     /// `0 0 1-7 * */7` fires on days 1 to 7 and on every Sunday. For the first Sunday of a month,

@@ -63,7 +63,7 @@ const LOCATE_TIMEOUT: Duration = Duration::from_secs(5);
 /// ```
 ///
 /// # Delivery
-/// At most once. For ordering and message loss, see "Delivery guarantees" in `noex::guide`. While
+/// At most once. For ordering and message loss, see `noex::guide::guarantees`. While
 /// the entity is moving or has no node, messages wait: calls until their deadline, and casts
 /// indefinitely. If 8 MiB of messages are waiting, further messages fail with [`CallError::Full`].
 pub struct EntityRef<E> {
