@@ -209,6 +209,15 @@ impl Node {
     /// [`within`](Self::within), and while the guard returned by [`enter`](Self::enter) is held.
     /// The program's own node therefore remains the runtime's current node.
     ///
+    /// You can leave out `within` inside that node's servers, and for calls through a `ServerRef`.
+    /// Names are looked up on the sender's node, so a callback of the program that a private node's
+    /// server runs doesn't find the program's names and entities. Remember `Node::current()` in
+    /// your constructor, and if there is such a node, run the callback `within` it.
+    ///
+    /// A node costs far more than a task: it starts a thread briefly, and keeps about eight tasks
+    /// and 90 kB. If a program creates many handles, start the node once in a client or a builder,
+    /// and start each server with `.on(&node)`.
+    ///
     /// # Examples
     /// ```
     /// use noex::prelude::*;
@@ -376,6 +385,14 @@ impl Node {
 
     /// Returns the node that the running code belongs to, if there is one.
     ///
+    /// noex uses the first node that it finds in this list:
+    ///
+    /// 1. The innermost of these: the node of the running server, of `noex::spawn`, of `within`, or
+    ///    of `enter`.
+    /// 2. The node of the tokio runtime. If the runtime has several nodes, the lookup fails, unless
+    ///    the runtime is that of `#[noex::main]`, which uses its own node.
+    /// 3. The default node.
+    ///
     /// # Examples
     /// See [`start_private`](Self::start_private).
     #[must_use]
@@ -393,6 +410,11 @@ impl Node {
     ///
     /// Call this method in `main` only. The tests of a crate share one OS process, and so would
     /// share the default node.
+    ///
+    /// noex's futures and streams work on any executor, because they use the timers of the node's
+    /// runtime if the caller has no tokio runtime. There are two exceptions. `Node::start`,
+    /// `start_local` and `start_private` must be awaited on the runtime that will run the node.
+    /// Outside tokio, the methods of a `Store` panic unless there is a current node.
     ///
     /// # Errors
     /// Returns a [`SetDefaultError`] if another running node is the default, or if this node is

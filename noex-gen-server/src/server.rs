@@ -39,6 +39,11 @@ use crate::{
 /// these destructors panics too, the log says `destructor panicked`, and the exit reason is still
 /// the original panic.
 ///
+/// A hand-written server lacks three checks that `#[noex::server]` adds: the `argument dropped`
+/// warning when a node receives a field that it doesn't know, the caller's check that a call
+/// with `until` doesn't go to a `&mut self` handler, and for a blocking server, the warning
+/// that it stopped without running `terminate`.
+///
 /// # Examples
 /// ```
 /// use noex::prelude::*;

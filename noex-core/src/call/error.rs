@@ -15,6 +15,21 @@ use crate::router::RouteError;
 /// call, and [`retry`](Self::retry) to decide whether to retry it. To get an error that also
 /// identifies the message, the server and its node, add `.detailed()` to the end of the call.
 ///
+/// # Errors at a call's deadline
+/// If a call's deadline passes before the call can reach its server, the call was not executed.
+/// Instead of `Timeout`, it fails with an error that says what it was waiting for:
+///
+/// | the call was waiting for | error |
+/// |---|---|
+/// | an unresponsive node that runs the server, or ran it before; or the restart of a distributed child after a node crash | `NoConnection { sent: false }` |
+/// | space in a mailbox or in a connection's flow control window; or its turn at an overloaded server | `Full` |
+/// | a node to host the entity, or for the server to finish moving or starting | `NoHost` |
+/// | the next server to take the name, or the check that the server's node uses the same store | `Draining` |
+///
+/// noex retries a call with an ID, so the deadline can also pass between two attempts. If any
+/// attempt so far may have been executed, the call fails with `Timeout`. Otherwise, it fails
+/// with the last attempt's error.
+///
 /// # Examples
 /// ```
 /// use noex::CallError;

@@ -79,6 +79,36 @@ const LOCAL_NAMES: &str = "noex.distributed/";
 /// started with. If another process has one of these `Global` names, the child waits until the name
 /// is free.
 ///
+/// Each node only runs the children in its own list. With PostgreSQL, children only fail over
+/// across a network partition between nodes that list exactly the same children. If the lists
+/// differ, each side keeps the children that it already runs, and can't reach the others.
+///
+/// # Children that are supervisors
+/// A child can be a whole `Supervisor`, whose workers move together.
+///
+/// | event | what happens to the messages of a worker with a `Global` name |
+/// |---|---|
+/// | the tree moves | The workers get one second to handle queued messages, and the rest moves with them. New messages wait, and keep their order. |
+/// | the worker or one of its supervisors restarts | The restarted worker gets the messages. Only a message whose handler panics or is killed is lost. |
+/// | the worker backs off | Casts wait. Calls fail immediately with `NoProcess`, and are not executed. |
+/// | the worker is not restarted, or the new version of the tree does not start it | The worker's name is released. Waiting calls fail, and casts are dropped and logged. |
+/// | the node crashes | The mailbox is lost. New messages can fail until the worker runs on another node. |
+///
+/// A worker without a `Global` name handles all its queued messages before the tree moves,
+/// because its senders can't follow it to another node. So does each child of a
+/// `DynamicSupervisor`, which the next node does not start again. Calls that reach such a
+/// worker too late fail. Late casts move with the worker if it is `movable` and keeps its
+/// state.
+///
+/// A message with a `NodeLocal` value can't move. A worker that is `local` or has a `NodeLocal`
+/// parameter therefore gets five seconds for its queue instead of one. After that, such a call
+/// fails, and such a cast is dropped and logged.
+///
+/// A `movable` worker loses its state if it is killed while it stops, or if the state can't be
+/// encoded or decoded. In each case, the tree moves anyway, the worker starts from `init`, and
+/// noex logs `state_lost`. Only `movable` workers wait for their late replies and tasks, and
+/// only during the first second of the tree's stop.
+///
 /// # Examples
 /// ```
 /// use noex::prelude::*;

@@ -31,6 +31,10 @@ use crate::supervisor::{ChildCounts, ChildInfo, ChildSpec, StartChildError, Term
 /// [`Supervisor`](crate::Supervisor): it handles no other messages while it starts a child,
 /// and a restarted child keeps its mailbox.
 ///
+/// `terminate_child` stops a child gracefully, and the supervisor serves other requests meanwhile.
+/// If the child takes too long, the supervisor kills it and logs a warning. Its queued messages are
+/// then lost, but `terminate_child` still returns `Ok`.
+///
 /// A child that keeps failing restarts with a backoff of up to 5 s. The supervisor never gives up,
 /// unless you set a [limit](DynamicSupervisorBuilder::intensity).
 ///

@@ -87,6 +87,19 @@ use crate::{AutoShutdown, RestartDelay, Shutdown, Strategy};
 /// This waiting only applies to `Global` names. If a child's local name is taken, the child fails
 /// to start.
 ///
+/// # Singletons
+/// A child with a `Global` name under a local supervisor has these drawbacks, compared with a
+/// child of a `DistributedSupervisor`:
+///
+/// - Casts are rejected while the name passes to another node, and neither the mailbox nor the
+///   state moves.
+/// - Two copies can run even without a partition, if two nodes start at the same time.
+/// - The new copy can start before the old copy's slow `#[terminate]` has finished.
+/// - If the server finishes its work and exits normally, it is started again, because the other
+///   nodes see that its name is free.
+/// - If the server fails to start when it takes over, it is retried with a backoff. The
+///   supervisor can give up, and the next node then meets the same failure.
+///
 /// # Examples
 /// After a panic, the child starts again with its initial state and a new pid, under the same name.
 /// ```
