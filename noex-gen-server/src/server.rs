@@ -464,7 +464,7 @@ pub trait GenServer: Sized + Send + 'static {
     /// # Delivery
     /// At most once. If the call fails, the server may still have handled the request, unless
     /// [`CallError::is_not_executed`](noex_core::CallError::is_not_executed) returns `true`. For
-    /// ordering and message loss, see "Delivery guarantees" in `noex::guide`.
+    /// ordering and message loss, see `noex::guide::guarantees`.
     ///
     /// # Cancel safety
     /// Dropping the future cancels the call. The server skips the request if it is still queued.
@@ -480,7 +480,7 @@ pub trait GenServer: Sized + Send + 'static {
     /// Sends `message` without waiting for a reply.
     ///
     /// # Delivery
-    /// At most once. For ordering and message loss, see "Delivery guarantees" in `noex::guide`.
+    /// At most once. For ordering and message loss, see `noex::guide::guarantees`.
     /// `Ok` means that the message was queued, not that it was handled.
     ///
     /// For a server on another node, `Ok` also means that there was room in the queue to that node.
@@ -503,7 +503,7 @@ pub trait GenServer: Sized + Send + 'static {
     /// # Delivery
     /// At most once. `Ok` means that the message was queued, not that it was handled. If the same
     /// process sends other messages while this cast is waiting, those messages are queued first.
-    /// For ordering and message loss, see "Delivery guarantees" in `noex::guide`.
+    /// For ordering and message loss, see `noex::guide::guarantees`.
     ///
     /// # Errors
     /// The future returns a [`CastError`] if the message was not queued. The error contains the
