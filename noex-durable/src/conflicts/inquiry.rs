@@ -1,4 +1,8 @@
 //! `Inquiry`: asks another node which store it has, and runs the rounds of a [`Proof`].
+//!
+//! After it has accepted a node that is locked out, a new node remembers the leases that this node
+//! saw being renewed. So all nodes that saw these leases accept the new one too. They learn from it
+//! that their leases are removed, and hand over their items.
 
 use std::future::pending;
 use std::sync::atomic::Ordering;

@@ -1,4 +1,7 @@
 //! `Recorder`: creates a report of the node every second, even if no client is connected.
+//!
+//! `scripts/dashboard.sh cost` and `cost-million` measure the CPU time that this and the observer's
+//! scans take.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

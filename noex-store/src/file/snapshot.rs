@@ -1,4 +1,7 @@
 //! `Snapshot`: reads a file as it was at one moment, and never changes it.
+//!
+//! A backup reads one transaction, which redb shares between processes with locks on byte ranges.
+//! It does not pause writes, because a slow or stopped backup would then stop the node.
 
 use std::fs::{File, TryLockError};
 use std::panic::{AssertUnwindSafe, catch_unwind};

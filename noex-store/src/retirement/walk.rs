@@ -1,4 +1,7 @@
 //! `Retirement`: walks over all rows of a type, first to count them and then to delete them.
+//!
+//! Each table is walked backwards, so that after an interruption, no job has lost its steps, and no
+//! lane its front.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -7,6 +7,9 @@
 //! The length of an injected delay is not purely random. It is chosen to extend past one of the
 //! run's next *moments*: the times at which something happened or a timer would have fired. This
 //! finds a race whether the events are a second or an hour apart.
+//!
+//! Deployments move entities and jobs to the other version, so a search with two versions favours
+//! them. Until all have been tried, every second run has one as its last fault.
 
 use std::time::Duration;
 

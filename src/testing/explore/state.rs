@@ -1,4 +1,6 @@
 //! `State`: the parts of one run, and the steps that concern several of them.
+//!
+//! A *hook* is a function that records an event in the state of its run, under the director's lock.
 
 use std::collections::HashMap;
 use std::time::{Duration, SystemTime};

@@ -1,4 +1,7 @@
 //! `ReplyCell`: the state of the cell, and the operations that both sides share.
+//!
+//! Code that reads a cell without owning it must read the word again afterwards. The data is only
+//! valid if the generation has not changed.
 #![expect(
     unsafe_code,
     reason = "measured: a lock and a reference count would make each call 50 % slower"

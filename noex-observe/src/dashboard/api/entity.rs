@@ -1,4 +1,6 @@
 //! Finds the servers with a key, shows all that is stored for one, and deletes it.
+//!
+//! A search also asks the holders of the key's slots, because a call would start the entity.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

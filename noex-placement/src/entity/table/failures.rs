@@ -1,4 +1,8 @@
 //! Pure: what happens to the mailbox of an entity when its process ends.
+//!
+//! A call brings the next start of a failing key forward, but for an overdue key only to a second
+//! after the last one. Otherwise each call would move up to 16 MiB of casts into a mailbox and
+//! back, under the lock of the slot.
 
 use std::time::{Duration, Instant};
 
