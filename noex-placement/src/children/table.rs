@@ -14,7 +14,9 @@ use noex_registry::{Detour, ItemHolder, ItemObserver, ItemRouter, Registry};
 use parking_lot::Mutex;
 
 use super::kept::Kept;
-use crate::courier::{Courier, Held, Key, KeyMessage, Left, Refused, RouteState, SLOTS, Seats};
+use crate::courier::{
+    Courier, Held, Key, KeyMessage, Left, Moves, Occupants, Refused, RouteState, SLOTS, Seats,
+};
 
 /// The names of all distributed children. An item of its courier is one name.
 pub(super) struct Names {
@@ -186,22 +188,19 @@ impl Seats for Names {
         self.whereis(name).map(Pid::creation)
     }
 
+    fn may_be_host(&self) -> bool {
+        true
+    }
+
     fn is_open(&self, node: &LocalNode, slot: u16, name: &[u8]) -> bool {
         self.holder(slot, name) == Some(node.creation())
     }
 
-    fn before_call(&self, _: &Courier, _: &LocalNode, to: &KeyedId) -> Result<(), CallError> {
-        if self.refuses_calls(&to.key.0) {
-            return Err(CallError::NoProcess);
-        }
-        Ok(())
-    }
-
-    fn refuses_calls(&self, name: &[u8]) -> bool {
-        let Some(registry) = self.registry.upgrade() else {
+    fn is_process_of(&self, node: &LocalNode, to: &KeyedId, pid: Pid) -> bool {
+        let Ok(name) = str::from_utf8(&to.key.0) else {
             return false;
         };
-        str::from_utf8(name).is_ok_and(|name| registry.refuses_calls(name))
+        Registry::of(node).is_some_and(|registry| registry.whereis(name) == Some(pid))
     }
 
     fn accept(&self, _: &Courier, node: &LocalNode, held: Held) -> Result<(), Box<Refused>> {
@@ -228,10 +227,11 @@ impl Seats for Names {
         Ok(())
     }
 
-    fn handle(&self, _: &Courier, node: &LocalNode, _from: Creation, message: KeyMessage) {
-        if let KeyMessage::Keep(child, Some(parcel)) = message {
-            self.kept.keep(node, child, parcel);
-        }
+    fn refuses_calls(&self, name: &[u8]) -> bool {
+        let Some(registry) = self.registry.upgrade() else {
+            return false;
+        };
+        str::from_utf8(name).is_ok_and(|name| registry.refuses_calls(name))
     }
 
     fn has_lost_holder(&self, node: &LocalNode, item: &Key) -> bool {
@@ -239,31 +239,6 @@ impl Seats for Names {
             return false;
         };
         str::from_utf8(&item.key.0).is_ok_and(|name| registry.has_lost_holder(node, name))
-    }
-
-    fn take(&self, child: &Key) -> Option<Bytes> {
-        self.kept.take(child)
-    }
-
-    fn visit(&self, courier: &Courier, node: &LocalNode, slot: u16) -> Option<Instant> {
-        self.kept.pass_on(courier, node, slot);
-        None
-    }
-
-    fn residents(&self, slots: &[u16], _asker: Creation) -> Option<Vec<Key>> {
-        Some(self.kept.in_slots(slots))
-    }
-
-    fn left(&self) -> Left {
-        Left {
-            for_holders: false,
-            for_caretaker: !self.kept.is_empty(),
-        }
-    }
-
-    fn abandon(&self, node: &LocalNode) -> Vec<Held> {
-        self.kept.abandon(node);
-        Vec::new()
     }
 
     fn await_holder(
@@ -295,5 +270,68 @@ impl Seats for Names {
             }));
         }
         Ok(())
+    }
+}
+
+/// A child moves in one parcel with its mailbox, so no message is forwarded or follows it, and there
+/// is no step to repeat. Only the parcels that this node keeps as a caretaker pass through here.
+impl Moves for Names {
+    fn before_call(&self, _: &Courier, _: &LocalNode, to: &KeyedId) -> Result<(), CallError> {
+        if self.refuses_calls(&to.key.0) {
+            return Err(CallError::NoProcess);
+        }
+        Ok(())
+    }
+
+    fn accept_forwarded(&self, courier: &Courier, node: &LocalNode, held: Held) {
+        courier.fail(node, held, &CallError::NoProcess);
+    }
+
+    fn accept_earlier(&self, courier: &Courier, node: &LocalNode, _from: Creation, held: Held) {
+        courier.fail(node, held, &CallError::NoProcess);
+    }
+
+    fn handle(&self, _: &Courier, node: &LocalNode, _from: Creation, message: KeyMessage) {
+        if let KeyMessage::Keep(child, Some(parcel)) = message {
+            self.kept.keep(node, child, parcel);
+        }
+    }
+
+    fn visit(&self, courier: &Courier, node: &LocalNode, slot: u16) -> Option<Instant> {
+        self.kept.pass_on(courier, node, slot);
+        None
+    }
+
+    fn session_lost(&self, _: &Courier, _: &LocalNode, _peer: Creation) {}
+
+    fn residents(&self, slots: &[u16], _asker: Creation) -> Option<Vec<Key>> {
+        Some(self.kept.in_slots(slots))
+    }
+
+    fn take(&self, child: &Key) -> Option<Bytes> {
+        self.kept.take(child)
+    }
+}
+
+/// The children run below their hosts, which stop them. So only the kept parcels count here.
+impl Occupants for Names {
+    fn running(&self) -> usize {
+        0
+    }
+
+    fn for_each(&self, _visit: &mut dyn FnMut(u16, &EncodedKey, Pid)) {}
+
+    fn left(&self) -> Left {
+        Left {
+            for_holders: false,
+            for_caretaker: !self.kept.is_empty(),
+        }
+    }
+
+    fn kill(&self, _: &LocalNode) {}
+
+    fn abandon(&self, node: &LocalNode) -> Vec<Held> {
+        self.kept.abandon(node);
+        Vec::new()
     }
 }

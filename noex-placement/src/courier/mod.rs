@@ -36,8 +36,8 @@
 //! - Code that has a route or a slot may read the names and groups that the registry has published,
 //!   but must not change them. Nor may it create a table, which locks the registry.
 //! - No code of the user runs under a lock, because it could send a message. This includes
-//!   `Serialize` and `Drop`. `Flush` and `Later` collect such work, and `Entities::unlock` spawns
-//!   the new entities.
+//!   `Serialize` and `Drop`. `Flush` and `Later` collect such work, and `LockedSlot` spawns the
+//!   new entities after it has released its lock.
 #![cfg_attr(
     not(feature = "entities"),
     expect(dead_code, unused_imports, reason = "only entities have residents")
@@ -65,6 +65,6 @@ pub(crate) use control::{Answer, Carried, Control, Key, KeyMessage, Leave, Reque
 pub(crate) use held::Held;
 pub(crate) use problems::Problem;
 pub(crate) use queue::{Failed, Queue, RETRY_DELAY, Sent};
-pub(crate) use seats::{Left, Refused, Seats};
+pub(crate) use seats::{Left, Moves, Occupants, Refused, Seats};
 pub(crate) use sending::FORWARDED;
 pub(crate) use state::{Courier, RouteState, SLOTS};

@@ -1,46 +1,32 @@
-//! `Seats`: the trait through which a courier reaches the entities or children of its own node.
+//! `Seats`, `Moves` and `Occupants`: the traits through which a courier reaches the entities or
+//! children of its own node. They differ in the locks that the courier holds when it calls them.
 
 use std::time::Instant;
 
 use bytes::Bytes;
 use noex_core::id::{EncodedKey, KeyedId};
 use noex_core::{CallError, Creation, LocalNode, Pid};
-use noex_registry::Registry;
 
 use super::{Courier, Held, Key, KeyMessage};
 
 /// The servers of one node to which a courier delivers. In these methods, an item is given by its
 /// slot and its name. The name is empty for a slot of entities.
-pub(crate) trait Seats: Send + Sync + 'static {
+///
+/// The courier may call these methods under the lock of a route, so that no message overtakes
+/// another one. So they must not touch a route, change the registry, or run code of the user. They
+/// return a message that has to fail, and the courier fails it after it has released the lock.
+pub(crate) trait Seats: Moves + Occupants + Send + Sync + 'static {
     /// Returns the node that takes the messages for an item. `None` while the item moves.
     fn holder(&self, slot: u16, name: &[u8]) -> Option<Creation>;
 
     /// Returns `false` if this node is known to run no items.
-    fn may_be_host(&self) -> bool {
-        true
-    }
+    fn may_be_host(&self) -> bool;
 
     /// Returns `true` if this node takes the messages for an item.
     fn is_open(&self, node: &LocalNode, slot: u16, name: &[u8]) -> bool;
 
-    /// Returns `true` if `pid` runs the server `to`, even if it is exiting. By default, the key of
-    /// `to` is a global name.
-    fn is_process_of(&self, node: &LocalNode, to: &KeyedId, pid: Pid) -> bool {
-        let Ok(name) = str::from_utf8(&to.key.0) else {
-            return false;
-        };
-        Registry::of(node).is_some_and(|registry| registry.whereis(name) == Some(pid))
-    }
-
-    /// Keeps a call of the running process and the handover of `to` from waiting for each other.
-    fn before_call(&self, _: &Courier, _: &LocalNode, _to: &KeyedId) -> Result<(), CallError> {
-        Ok(())
-    }
-
-    /// Returns `true` if the calls to an item without a holder fail, and only casts wait.
-    fn refuses_calls(&self, _name: &[u8]) -> bool {
-        false
-    }
+    /// Returns `true` if `pid` runs the server `to`, even if it is exiting.
+    fn is_process_of(&self, node: &LocalNode, to: &KeyedId, pid: Pid) -> bool;
 
     /// Takes a message for an item of this node.
     fn accept(&self, courier: &Courier, node: &LocalNode, held: Held) -> Result<(), Box<Refused>>;
@@ -48,56 +34,76 @@ pub(crate) trait Seats: Send + Sync + 'static {
     /// Checks that a message may go to `holder`. After [`CallError::NoConnection`], it waits.
     fn may_send(&self, node: &LocalNode, to: &KeyedId, holder: Creation) -> Result<(), CallError>;
 
-    /// Makes sure that the item is [visited](Courier::visit_soon) when it gets a holder. Fails if it
-    /// will never get one.
-    fn await_holder(&self, _: &Courier, _: &LocalNode, _item: &Key) -> Result<(), CallError> {
-        Ok(())
-    }
+    /// Returns `true` if the calls to an item without a holder fail, and only casts wait.
+    fn refuses_calls(&self, name: &[u8]) -> bool;
 
     /// Returns `true` if the item is known to have no holder because its node was lost.
-    fn has_lost_holder(&self, _: &LocalNode, _item: &Key) -> bool {
-        false
-    }
+    fn has_lost_holder(&self, node: &LocalNode, item: &Key) -> bool;
 
-    /// Removes what this node keeps of a child, as a caretaker.
-    fn take(&self, _child: &Key) -> Option<Bytes> {
-        None
-    }
+    /// Makes sure that the item is [visited](Courier::visit_soon) when it gets a holder. Fails if it
+    /// will never get one.
+    fn await_holder(
+        &self,
+        courier: &Courier,
+        node: &LocalNode,
+        item: &Key,
+    ) -> Result<(), CallError>;
+}
+
+/// The steps by which the servers move between nodes.
+///
+/// The courier holds no lock when it calls these methods. So they may lock routes and run code of the
+/// user, once they have released their own locks.
+pub(crate) trait Moves {
+    /// Keeps a call of the running process and the handover of `to` from waiting for each other.
+    fn before_call(
+        &self,
+        courier: &Courier,
+        node: &LocalNode,
+        to: &KeyedId,
+    ) -> Result<(), CallError>;
 
     /// Takes a message that the holder of its slot has forwarded.
-    fn accept_forwarded(&self, courier: &Courier, node: &LocalNode, held: Held) {
-        courier.fail(node, held, &CallError::NoProcess);
-    }
+    fn accept_forwarded(&self, courier: &Courier, node: &LocalNode, held: Held);
 
     /// Takes a message from the mailbox of a key that is arriving from the node `from`.
-    fn accept_earlier(&self, courier: &Courier, node: &LocalNode, _from: Creation, held: Held) {
-        courier.fail(node, held, &CallError::NoProcess);
-    }
+    fn accept_earlier(&self, courier: &Courier, node: &LocalNode, from: Creation, held: Held);
 
+    /// Handles what the node `from` says about a key.
     fn handle(&self, courier: &Courier, node: &LocalNode, from: Creation, message: KeyMessage);
 
     /// Does the work that is due in a slot. Returns when to call this again.
     fn visit(&self, courier: &Courier, node: &LocalNode, slot: u16) -> Option<Instant>;
 
-    fn session_lost(&self, _: &Courier, _: &LocalNode, _peer: Creation) {}
+    /// Repeats the steps that may have been lost with the session to `peer`.
+    fn session_lost(&self, courier: &Courier, node: &LocalNode, peer: Creation);
 
     /// Returns the keys of these slots that are on this node, or `None` while one of them moves
     /// to another node than `asker`.
     fn residents(&self, slots: &[u16], asker: Creation) -> Option<Vec<Key>>;
 
+    /// Removes what this node keeps of a child, as a caretaker.
+    fn take(&self, child: &Key) -> Option<Bytes>;
+}
+
+/// All servers of the node together: how they are listed, and how they end when the node stops.
+///
+/// The courier holds no lock when it calls these methods.
+pub(crate) trait Occupants {
+    /// Returns the number of running entities.
+    fn running(&self) -> usize;
+
+    /// Calls `visit` with the slot, the key and the pid of each entity, under the lock of that slot.
+    fn for_each(&self, visit: &mut dyn FnMut(u16, &EncodedKey, Pid));
+
+    /// Returns what still has to leave this node.
     fn left(&self) -> Left;
 
     /// Kills the entities, because their node stops.
-    fn kill(&self, _node: &LocalNode) {}
+    fn kill(&self, node: &LocalNode);
 
     /// Drops the states that are left, and returns the messages.
     fn abandon(&self, node: &LocalNode) -> Vec<Held>;
-
-    fn running(&self) -> usize {
-        0
-    }
-
-    fn for_each(&self, _visit: &mut dyn FnMut(u16, &EncodedKey, Pid)) {}
 }
 
 /// A message that was not taken.

@@ -70,6 +70,6 @@ impl StartedEntity {
     fn successor(&self, table: &TableRef) -> Option<Pid> {
         let keys = &table.table().seats;
         let id = key::id_of_encoded((keys.kind.protocol_id)(), self.key.clone());
-        keys.slot(id.slot).lock().processes.pid(&self.key)
+        keys.lock_slot(id.slot).processes.pid(&self.key)
     }
 }

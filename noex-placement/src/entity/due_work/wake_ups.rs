@@ -44,7 +44,7 @@ pub(super) fn start_with_wake_up(
 ) -> Attempt<StartedEntity> {
     let id = key::id_of_encoded((table.seats.kind.protocol_id)(), key.clone());
     let entities = table.entities(node);
-    let mut slot = table.seats.slot(id.slot).lock();
+    let mut slot = table.seats.lock_slot_mut(id.slot);
     if slot.processes.find(key).is_some() {
         // It is loading, or ending. The next scan finds it again.
         return Attempt::NotNeeded;
@@ -58,7 +58,7 @@ pub(super) fn start_with_wake_up(
         }
         Err(found) => Err(found),
     };
-    Entities::unlock(slot);
+    drop(slot);
 
     match started {
         Ok(process) => Attempt::Started(StartedEntity {

@@ -161,7 +161,7 @@ fn encode_for_away(entities: Entities<'_>, key: Key, lent: VecDeque<Held>, after
                 .send_mail(entities.node, node, held, Way::Forward);
         }
     }
-    let mut slot = entities.table.slot(key.slot).lock();
+    let mut slot = entities.table.lock_slot_mut(key.slot);
     slot.away
         .entry(key.key)
         .or_default()

@@ -7,6 +7,8 @@ mod moving;
 mod leaving;
 mod arriving;
 mod seats;
+mod steps;
+mod occupants;
 mod slots;
 
 pub use slots::PlacedSlots;

@@ -1,4 +1,4 @@
-//! How a slot is closed and opened when it changes its holder, and how a table ends.
+//! How a slot is closed and opened when it changes its holder.
 
 use std::time::Duration;
 
@@ -7,11 +7,11 @@ use noex_core::codec::encode_value;
 use noex_core::id::EncodedKey;
 use noex_core::mailbox::Info;
 use noex_core::sorted::{SortedMap, SortedSet};
-use noex_core::{Creation, EventKind, ExitReason, LocalNode, Pid, report};
+use noex_core::{Creation, Pid};
 use tokio::time::sleep;
 
 use crate::clock::now;
-use crate::courier::{Held, Key, Left, Request, SLOTS, is_out_of_time};
+use crate::courier::{Key, Request, SLOTS};
 use crate::entity::table::phase::Input;
 use crate::entity::table::{Away, Entities, Keys, Slot, Step, WaitingKey};
 
@@ -67,18 +67,18 @@ pub(super) fn stop(entities: Entities<'_>, slot: u16, request: &dyn Fn() -> Info
 /// Returns the keys of a closed slot, once nothing that this node has forwarded can be overtaken
 /// by a message from the next holder.
 pub(super) async fn pack(entities: Entities<'_>, number: u16) -> Bytes {
-    let slot = entities.table.slot(number);
-    while !is_at_rest(&slot.lock()) {
+    let table = entities.table;
+    while !is_at_rest(&table.lock_slot(number)) {
         sleep(REST_INTERVAL).await;
     }
-    let peers = forwarded_to(&slot.lock());
+    let peers = forwarded_to(&table.lock_slot(number));
     for peer in peers {
         entities
             .courier
             .request(entities.node, peer, Request::Flush)
             .await;
     }
-    let residents = keys_by_node(&slot.lock(), entities.node.creation());
+    let residents = keys_by_node(&table.lock_slot(number), entities.node.creation());
     if residents.is_empty() {
         return Bytes::new();
     }
@@ -134,7 +134,7 @@ fn keys_by_node(slot: &Slot, me: Creation) -> Residents {
 pub(super) fn residents(table: &Keys, slots: &[u16], asker: Creation) -> Option<Vec<Key>> {
     let mut keys = Vec::new();
     for &number in slots.iter().filter(|number| **number < SLOTS) {
-        let slot = table.slot(number).lock();
+        let slot = table.lock_slot(number);
         let is_between_nodes = |waiting: &WaitingKey| match waiting.step {
             Step::Asked(holder) => holder != asker,
             Step::Arriving { .. } => true,
@@ -148,90 +148,4 @@ pub(super) fn residents(table: &Keys, slots: &[u16], asker: Creation) -> Option<
         }
     }
     Some(keys)
-}
-
-pub(super) fn left(table: &Keys) -> Left {
-    let mut left = Left::default();
-    for number in 0..SLOTS {
-        let slot = table.slot(number).lock();
-        let has_keys = slot.has_keys() || !slot.away.is_empty();
-        let is_moving = slot.waiting.values().any(WaitingKey::is_moving);
-        left.for_holders |= is_moving || (has_keys && slot.phase().is_claimed());
-        left.for_caretaker |= has_keys && !slot.phase().is_claimed();
-    }
-    left
-}
-
-/// Kills the entities, and ends the waits for their children. Their mailboxes are kept.
-pub(super) fn kill(table: &Keys, node: &LocalNode) {
-    let mut count = 0_usize;
-    let mut first_key = None;
-    for number in 0..SLOTS {
-        let mut slot = table.slot(number).lock();
-        slot.handle_input(Input::Close, now());
-        slot.processes.for_each(&mut |key, pid, _| {
-            node.count_overdue_kill(pid);
-            node.end_process(pid, ExitReason::Killed);
-            first_key.get_or_insert_with(|| key.clone());
-            count += 1;
-        });
-        for waiting in slot.waiting.values() {
-            waiting.named_children.give_up();
-        }
-    }
-    let entity = table.common.name;
-    if let Some(key) = first_key {
-        report!(
-            warn,
-            node,
-            EventKind::EntityFailed,
-            entity,
-            count,
-            ?key,
-            "entities did not stop in time: killing them; they lose their current messages and \
-             the states that are not stored"
-        );
-    }
-}
-
-pub(super) fn abandon(table: &Keys, node: &LocalNode) -> Vec<Held> {
-    let mut left = Vec::new();
-    let mut states = Vec::new();
-    *table.common.host.write() = None;
-    for number in 0..SLOTS {
-        let mut slot = table.slot(number).lock();
-        slot.handle_input(Input::Abandon, now());
-        slot.processes
-            .for_each(&mut |_, pid, _| node.end_process(pid, ExitReason::Killed));
-        for mut waiting in std::mem::take(&mut slot.waiting).into_values() {
-            left.append(&mut waiting.earlier);
-            left.extend(waiting.queue.take());
-            states.extend(waiting.state);
-        }
-        slot.restarts.clear();
-        for away in slot.away.values_mut() {
-            left.extend(away.queue.take());
-        }
-    }
-
-    let entity = table.common.name;
-    let count = states.len();
-    if count > 0 {
-        report!(
-            warn,
-            node,
-            EventKind::StateLost,
-            entity,
-            count,
-            "states dropped: no node that stays has taken them"
-        );
-        if is_out_of_time(node) {
-            node.count_overdue_kills(count);
-        }
-    }
-
-    if table.common.running() == 0 {
-        table.drop_shared();
-    }
-    left
 }

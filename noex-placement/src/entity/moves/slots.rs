@@ -21,6 +21,7 @@ use tokio::task::coop::consume_budget;
 use tokio::time::{sleep, timeout, timeout_at};
 
 use super::moving::{self, REST_INTERVAL, Residents};
+use super::occupants::kill_entities;
 use crate::clock::now;
 use crate::courier::{Key, SLOTS, ask};
 use crate::entity::address::{slot_name, slot_of};
@@ -231,7 +232,7 @@ impl Servers for Slots {
             // has already told the table, which has ended them.
             moving::close(entities, slot);
             self.last_batch.push(slot);
-            self.handed_over += entities.table.slot(slot).lock().processes.count();
+            self.handed_over += entities.table.lock_slot(slot).processes.count();
             // The slot was asked to stop.
             let ended = ItemEnded {
                 item,
@@ -269,7 +270,7 @@ impl Servers for Slots {
             let entities = table.entities();
             let until = now() + BATCH_DELAY_MAX;
             let keys_of = |slot: &u16| {
-                let slot = entities.table.slot(*slot).lock();
+                let slot = entities.table.lock_slot(*slot);
                 // The waits for children would add up if they delayed the next batch.
                 let ready = slot.waiting.values().filter(|key| !key.awaits_children);
                 // So would those for late replies and tasks, during which an entity is idle.
@@ -289,14 +290,14 @@ impl Servers for Slots {
         entities.common.stopping.lock().get_or_insert_with(now);
         entities.common.must_go.store(true, Ordering::SeqCst);
         for slot in 0..SLOTS {
-            entities.visit_if_needed(&entities.table.slot(slot).lock());
+            entities.visit_if_needed(&entities.table.lock_slot(slot));
         }
     }
 
     fn remaining(&self) -> Remaining {
         let mut remaining = Remaining::default();
         for &number in &self.started {
-            let slot = self.table.entities().table.slot(number).lock();
+            let slot = self.table.entities().table.lock_slot(number);
             slot.processes
                 .for_each(&mut |_, pid, _| remaining.pids.push(pid));
             remaining.expects_more |= moving::expects_residents(&slot);
@@ -360,7 +361,7 @@ impl Servers for Slots {
             return busy;
         }
         for &slot in &self.started {
-            if entities.table.slot(slot).lock().has_keys() {
+            if entities.table.lock_slot(slot).has_keys() {
                 busy.insert(slot_name(&entities.common.host_name, slot));
             }
         }
@@ -370,7 +371,7 @@ impl Servers for Slots {
     fn residents(&self) -> usize {
         let mut count = 0;
         for number in (0..SLOTS).filter(|number| !self.started.contains(number)) {
-            let slot = self.table.entities().table.slot(number).lock();
+            let slot = self.table.entities().table.lock_slot(number);
             count += slot.processes.count() + slot.waiting.len();
         }
         count
@@ -423,7 +424,7 @@ impl Servers for Slots {
             let entities = table.entities();
             for number in 0..SLOTS {
                 let is_leaving = || {
-                    let slot = entities.table.slot(number).lock();
+                    let slot = entities.table.lock_slot(number);
                     slot.has_keys() && slot.phase().is_claimed_elsewhere()
                 };
                 while is_leaving() {
@@ -462,7 +463,7 @@ impl Drop for Slots {
             *entities.common.host.write() = None;
             // The entities of a dropped node were killed with it.
             if !entities.courier.is_abandoned() {
-                moving::kill(entities.table, entities.node);
+                kill_entities(entities.table, entities.node);
             }
             entities.table.drop_shared();
         }
@@ -482,7 +483,7 @@ fn has_keys_in_line(entities: Entities<'_>) -> bool {
         return false;
     }
     (0..SLOTS).any(|number| {
-        let slot = entities.table.slot(number).lock();
+        let slot = entities.table.lock_slot(number);
         let mut keys = slot.waiting.values();
         slot.is_open() && keys.any(|key| key.line_entry.is_some() || key.step == Step::NoRoom)
     })

@@ -5,7 +5,6 @@ use std::time::Instant;
 
 use noex_core::id::EncodedKey;
 use noex_core::{CallError, Creation, ExitReason, LocalNode, Pid, Share};
-use parking_lot::MutexGuard;
 
 use super::common::Common;
 use super::keys::Keys;
@@ -64,15 +63,18 @@ impl<'a> Entities<'a> {
 
     /// Runs `work` under the lock of a slot, and then what it has left for later. Only the worker
     /// uses the time that `work` sets.
+    ///
+    /// What is left for later can run code of the user and lock a route. So `work` may only leave
+    /// something if the caller holds no lock.
     pub(crate) fn locked<T>(
         self,
         slot: u16,
         work: impl FnOnce(&mut Slot, &mut Later<'a>) -> T,
     ) -> T {
-        let mut slot = self.table.slot(slot).lock();
+        let mut slot = self.table.lock_slot_mut(slot);
         let mut later = Later::default();
         let result = work(&mut slot, &mut later);
-        Self::unlock(slot);
+        drop(slot);
         for (held, error) in later.failed {
             self.courier.fail(self.node, held, &error);
         }
@@ -80,15 +82,6 @@ impl<'a> Entities<'a> {
             step();
         }
         result
-    }
-
-    /// Releases the lock of a slot, and spawns the tasks of the entities that were added.
-    pub(crate) fn unlock(mut slot: MutexGuard<'_, Slot>) {
-        let new = std::mem::take(&mut slot.new);
-        drop(slot);
-        for entity in new {
-            entity.unstarted.start(entity.start);
-        }
     }
 
     /// Ends an entity before it handles another message, because `winner` has another copy.

@@ -48,7 +48,7 @@ pub(super) fn trim(entities: Entities<'_>) {
     let now = now();
     let mut overdue = Vec::new();
     for number in 0..SLOTS {
-        let slot = entities.table.slot(number).lock();
+        let slot = entities.table.lock_slot(number);
         for key in slot.waiting.keys() {
             if let Some(failures) = slot.failures.get(key)
                 && let Some(since) = failures.overdue_since(now)

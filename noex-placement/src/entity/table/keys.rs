@@ -1,10 +1,13 @@
 //! `Keys`: what this node knows of the keys of one entity type, slot by slot.
 
+use std::ops::Deref;
+
 use noex_core::LocalNode;
 use parking_lot::{Mutex, RwLock};
 
 use super::common::Common;
 use super::kind::Kind;
+use super::locked_slot::LockedSlot;
 use super::shared::Shared;
 use super::slot::Slot;
 use crate::courier::SLOTS;
@@ -27,9 +30,21 @@ impl Keys {
         }
     }
 
+    /// Locks a slot for reading. The rules of [`LockedSlot`] apply to this guard too.
     #[inline]
-    pub(crate) fn slot(&self, slot: u16) -> &Mutex<Slot> {
-        &self.slots[usize::from(slot)]
+    pub(crate) fn lock_slot(&self, slot: u16) -> impl Deref<Target = Slot> {
+        self.slots[usize::from(slot)].lock()
+    }
+
+    /// Like [`lock_slot`](Self::lock_slot), but does not wait, so the caller may have another slot.
+    pub(crate) fn try_lock_slot(&self, slot: u16) -> Option<impl Deref<Target = Slot>> {
+        self.slots[usize::from(slot)].try_lock()
+    }
+
+    /// Locks a slot in order to change it.
+    #[inline]
+    pub(crate) fn lock_slot_mut(&self, slot: u16) -> LockedSlot<'_> {
+        LockedSlot::new(self.slots[usize::from(slot)].lock())
     }
 
     pub(crate) fn shared(&self) -> Option<Shared> {

@@ -46,14 +46,14 @@ pub(crate) fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) 
 
     let is_moving = cause == Cause::Asked
         && entities.common.is_movable()
-        && !table.seats.slot(entry.slot).lock().is_open();
+        && !table.seats.lock_slot(entry.slot).is_open();
     // The registry must not be locked under a slot.
     let named_children = match current_pid() {
         Some(pid) if is_moving => NamedChildren::of(node, pid),
         Some(_) | None => NamedChildren::default(),
     };
 
-    let mut slot = table.seats.slot(entry.slot).lock();
+    let mut slot = table.seats.lock_slot_mut(entry.slot);
     let is_woken = slot.processes.tag(entry.number).is_woken();
     let (process, was_current) = slot.processes.remove(entry.number);
     let key = Keyed::key(&process);
@@ -127,7 +127,7 @@ pub(crate) fn ended(kind: &'static Kind, entry: Entry, ending: &mut Ending<'_>) 
     }
 
     entities.common.running.fetch_sub(1, Ordering::SeqCst);
-    Entities::unlock(slot);
+    drop(slot);
     report_end(entities, key, ending.cause, ending.reason);
     if is_buffered {
         failing_keys::trim(entities);
@@ -366,7 +366,7 @@ pub(crate) fn interrupts(kind: &'static Kind, entry: Entry, phase: Phase) -> boo
         memory.note_init(pid);
     }
 
-    let slot = table.seats.slot(entry.slot).lock();
+    let slot = table.seats.lock_slot(entry.slot);
     if slot.is_open() {
         return false;
     }

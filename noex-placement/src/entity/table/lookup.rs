@@ -45,7 +45,7 @@ impl Table {
             if !table.is_direct(node, id.slot) {
                 return None;
             }
-            table.seats.slot(id.slot).lock().receiver(&id.key).cloned()
+            table.seats.lock_slot(id.slot).receiver(&id.key).cloned()
         })
     }
 
@@ -98,13 +98,13 @@ impl Table {
                 None => Err(starting::not_here(self.entities(node), id.slot)),
             };
         }
-        let mut slot = self.seats.slot(id.slot).lock();
+        let mut slot = self.seats.lock_slot_mut(id.slot);
         if let Some(process) = slot.receiver(&id.key) {
             return Ok(Arc::clone(process));
         }
         starting::start_on_first_use(self.entities(node), &mut slot, &id.key)?;
         let process = slot.processes.find(&id.key).map(Arc::clone);
-        Entities::unlock(slot);
+        drop(slot);
         Ok(process.expect("it was just started"))
     }
 
@@ -113,7 +113,7 @@ impl Table {
         if !self.is_direct(node, id.slot) {
             return self.own_process(id);
         }
-        let slot = self.seats.slot(id.slot).lock();
+        let slot = self.seats.lock_slot(id.slot);
         slot.receiver(&id.key).cloned()
     }
 
@@ -126,7 +126,7 @@ impl Table {
     /// Returns the process of an entity that addresses itself. It may be a resident.
     fn own_process(&self, id: &KeyedId) -> Option<EntityProcess> {
         let pid = current_pid()?;
-        let slot = self.seats.slot(id.slot).lock();
+        let slot = self.seats.lock_slot(id.slot);
         let process = slot.processes.find(&id.key)?;
         if process.pid() == pid {
             Some(Arc::clone(process))

@@ -13,6 +13,7 @@ mod shared;
 mod new_entity;
 mod kind;
 mod slot;
+mod locked_slot;
 mod common;
 mod keys;
 mod entities;

@@ -27,7 +27,7 @@ const SLOT_SIZE_MAX: usize = 1 << 20;
 /// Called after a scan could not start an entity. If the node is at one of its limits, asks for
 /// room, and returns `true`.
 pub(crate) fn make_room(entities: Entities<'_>, slot: u16) -> bool {
-    let slot = entities.table.slot(slot).lock();
+    let slot = entities.table.lock_slot(slot);
     if !slot.is_open() {
         return false;
     }
@@ -161,7 +161,7 @@ pub(crate) fn is_exhausted(entities: Entities<'_>, scope: OwnWork) -> bool {
 pub(crate) fn count_active(entities: Entities<'_>, active: &mut Active) {
     let activities = Activities::of(entities);
     for number in 0..SLOTS {
-        let slot = entities.table.slot(number).lock();
+        let slot = entities.table.lock_slot(number);
         for (_, process, _) in slot.processes.starting_at(0) {
             if activities.has_clients(process) {
                 active.connected += 1;
@@ -217,7 +217,7 @@ impl Sweep<'_> {
             for _ in 0..=SLOTS {
                 let idle = if let Some(slot) = locked.filter(|slot| slot.number == hand.slot) {
                     self.find_in(slot, &mut hand.number)
-                } else if let Some(slot) = self.entities.table.slot(hand.slot).try_lock()
+                } else if let Some(slot) = self.entities.table.try_lock_slot(hand.slot)
                     && slot.is_open()
                 {
                     self.find_in(&slot, &mut hand.number)

@@ -41,7 +41,7 @@ pub(crate) struct Slot {
     pub(crate) failures: SortedMap<EncodedKey, Failures>,
     pub(crate) restarts: Restarts,
     pub(crate) departure: Departure,
-    /// The entities that were added under the lock. Their tasks are spawned after it is released.
+    /// The entities that were added under the lock. `LockedSlot` spawns their tasks.
     pub(crate) new: Vec<NewEntity>,
     pub(crate) processes: Processes,
 }
