@@ -1,6 +1,7 @@
 //! How a node asks the simulated store for auxiliary rows.
 
 use std::future::ready;
+use std::ops::Range;
 
 use noex_core::id::EncodedKey;
 use noex_durable::backend::auxiliary::{
@@ -11,7 +12,7 @@ use noex_durable::backend::auxiliary_tables::{
     RowVerdict, ViewList, first_answers, size_of_entries, size_of_messages,
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
-use noex_durable::backend::{Answer, Key, LeaseId, NO_LEASE, StoredTime};
+use noex_durable::backend::{Answer, BackendError, Key, LeaseId, NO_LEASE, RowLane, StoredTime};
 
 use super::auxiliary_rows::AuxiliaryData;
 use super::database::Client;
@@ -137,6 +138,45 @@ impl AuxiliaryTables for Client {
         Box::pin(ready(Ok(false)))
     }
 
+    fn skip_to_sender<'a>(
+        &'a self,
+        list: &'a MessageList,
+        _lane: &'a RowLane,
+    ) -> Answer<'a, Option<(EncodedKey, MessageId)>> {
+        // Skipping only saves time, so the first row is always a valid answer.
+        Box::pin(async {
+            let first = self.list_messages(list).await?.into_iter().next();
+            Ok(first.map(|(to, row)| (to.key.key, row.id)))
+        })
+    }
+
+    fn next_due<'a>(
+        &'a self,
+        _kind: &'a str,
+        _after: &'a (NextAttempt, EncodedKey),
+        _limit: usize,
+    ) -> Answer<'a, Vec<DueMessage>> {
+        Box::pin(ready(Err(not_simulated())))
+    }
+
+    fn entry_times<'a>(
+        &'a self,
+        _key: &'a Key,
+        _numbers: Range<u64>,
+    ) -> Answer<'a, Vec<(u64, StoredTime)>> {
+        // This store keeps no times with its entries.
+        Box::pin(ready(Ok(Vec::new())))
+    }
+
+    fn remove_summaries<'a>(&'a self, _key: &'a Key) -> Answer<'a, u64> {
+        Box::pin(ready(Err(not_simulated())))
+    }
+
+    fn passed_time(&self, _now: StoredTime) -> Answer<'_, Option<StoredTime>> {
+        // This store has a clock.
+        Box::pin(ready(Ok(None)))
+    }
+
     fn rewind(&self, rewind: Rewind) -> Answer<'_, ()> {
         // Otherwise this would cut short the delays of a node on which a test has skipped time.
         if self.has_latest_clock() {
@@ -147,4 +187,9 @@ impl AuxiliaryTables for Client {
         }
         Box::pin(ready(Ok(())))
     }
+}
+
+/// Returns the error for a request of an operator's tool that this store does not answer.
+fn not_simulated() -> BackendError {
+    BackendError::BadData("this needs a file or PostgreSQL".into())
 }

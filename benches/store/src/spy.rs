@@ -1,6 +1,8 @@
 //! `Spy`: a backend that passes requests on, and notes some of them.
 
 use std::collections::BTreeSet;
+use std::future::ready;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -10,13 +12,13 @@ use noex_durable::backend::auxiliary::{
     Message, MessageId, NextAttempt, Receipt, Receiver, RequestHash, View,
 };
 use noex_durable::backend::auxiliary_tables::{
-    AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, RowVerdict,
-    ViewList,
+    AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, Rewind,
+    RowVerdict, ViewList,
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
 use noex_durable::backend::{
-    Answer, Backend, Beat, Blocker, Commit, DueRows, Key, LeaseId, Replacement, Scan, StartRead,
-    StartRows, StateInfo, StoredRow, StoredTime, stored,
+    Answer, Backend, Beat, Blocker, Commit, DueRows, Key, LeaseId, Replacement, RowLane, Scan,
+    StartRead, StartRows, StateInfo, StoredRow, StoredTime, stored,
 };
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -177,6 +179,11 @@ impl AuxiliaryTables for Spy {
         view_digests(keys: &'a [Key]) -> Vec<Option<u64>>;
         views(list: &'a ViewList) -> Vec<(EncodedKey, View)>;
         purge(now: StoredTime) -> bool;
+        skip_to_sender(list: &'a MessageList, lane: &'a RowLane) -> Option<(EncodedKey, MessageId)>;
+        next_due(kind: &'a str, after: &'a (NextAttempt, EncodedKey), limit: usize)
+            -> Vec<DueMessage>;
+        entry_times(key: &'a Key, numbers: Range<u64>) -> Vec<(u64, StoredTime)>;
+        remove_summaries(key: &'a Key) -> u64;
         passed_time(now: StoredTime) -> Option<StoredTime>;
     }
 
@@ -184,5 +191,10 @@ impl AuxiliaryTables for Spy {
         self.requests.fetch_add(1, Ordering::Relaxed);
         self.log_requests.fetch_add(1, Ordering::Relaxed);
         self.inner.auxiliary().entries(lease, reads)
+    }
+
+    // No benchmark sets a clock back, so there is nothing to rewind.
+    fn rewind(&self, _rewind: Rewind) -> Answer<'_, ()> {
+        Box::pin(ready(Ok(())))
     }
 }

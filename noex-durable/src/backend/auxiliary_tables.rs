@@ -45,6 +45,8 @@ pub const PARK_DELAY: Duration = Duration::from_secs(3);
 /// [first answers](first_answers) if it says so. One that reads with a `lease` returns only rows that
 /// a fail-over to a synchronous standby keeps, and may fail with `LeaseLost`. With
 /// [`NO_LEASE`](super::NO_LEASE), it does neither.
+///
+/// No method has a default, so that a backend or a wrapper around one can't overlook a request.
 pub trait AuxiliaryTables: Send + Sync {
     /// Fails with `BadData` and the remedy if this node can't use the tables. Until it can, a commit
     /// that has a row for them is bad data.
@@ -106,65 +108,46 @@ pub trait AuxiliaryTables: Send + Sync {
     /// more may be left. Several nodes can do this at once.
     fn purge(&self, now: StoredTime) -> Answer<'_, bool>;
 
+    // Only the tools of operators make the next four requests.
+
     /// Returns the first row of a `list` that is a message or a job of the sender with this `lane`,
     /// or else a row that comes before it. Returns `None` if the list has no such row.
     fn skip_to_sender<'a>(
         &'a self,
         list: &'a MessageList,
-        _lane: &'a RowLane,
-    ) -> Answer<'a, Option<(EncodedKey, MessageId)>> {
-        Box::pin(async {
-            let first = self.list_messages(list).await?.into_iter().next();
-            Ok(first.map(|(to, row)| (to.key.key, row.id)))
-        })
-    }
+        lane: &'a RowLane,
+    ) -> Answer<'a, Option<(EncodedKey, MessageId)>>;
 
     /// Lists the first `limit` distinct pairs of a `due` and a key that follow `after`, among the
     /// ready rows of a kind that wait for a time.
     fn next_due<'a>(
         &'a self,
-        _kind: &'a str,
-        _after: &'a (NextAttempt, EncodedKey),
-        _limit: usize,
-    ) -> Answer<'a, Vec<DueMessage>> {
-        only_real_stores()
-    }
+        kind: &'a str,
+        after: &'a (NextAttempt, EncodedKey),
+        limit: usize,
+    ) -> Answer<'a, Vec<DueMessage>>;
 
     /// Returns when those entries of a log with these `numbers` were stored that have a time.
     fn entry_times<'a>(
         &'a self,
-        _key: &'a Key,
-        _numbers: Range<u64>,
-    ) -> Answer<'a, Vec<(u64, StoredTime)>> {
-        Box::pin(async { Ok(Vec::new()) })
-    }
+        key: &'a Key,
+        numbers: Range<u64>,
+    ) -> Answer<'a, Vec<(u64, StoredTime)>>;
 
     /// Removes some [summaries](Receipt::SUMMARY) of a server, and returns their number. It is 0 if
     /// none is left.
-    fn remove_summaries<'a>(&'a self, _key: &'a Key) -> Answer<'a, u64> {
-        only_real_stores()
-    }
+    fn remove_summaries<'a>(&'a self, key: &'a Key) -> Answer<'a, u64>;
+
+    // The last two requests make up for a node's clock that is or was wrong.
 
     /// Returns a time that has passed even if `now` is ahead: when the row was written that has
-    /// expired last by `now`. It is at most `now`. Only a store without a
-    /// [clock](super::Backend::clock) needs to answer this.
-    fn passed_time(&self, _now: StoredTime) -> Answer<'_, Option<StoredTime>> {
-        Box::pin(async { Ok(None) })
-    }
+    /// expired last by `now`. It is at most `now`. A store with a [clock](super::Backend::clock)
+    /// may return `None`.
+    fn passed_time(&self, now: StoredTime) -> Answer<'_, Option<StoredTime>>;
 
-    /// Gives failed rows and jobs their [earlier](Rewind::due_of) times. Only a store without a
-    /// [clock](super::Backend::clock) needs to do this.
-    fn rewind(&self, _rewind: Rewind) -> Answer<'_, ()> {
-        Box::pin(async { Ok(()) })
-    }
-}
-
-fn only_real_stores<T>() -> Answer<'static, T> {
-    Box::pin(async {
-        Err(BackendError::BadData(
-            "this needs a file or PostgreSQL".into(),
-        ))
-    })
+    /// Gives failed rows and jobs their [earlier](Rewind::due_of) times. A store with a
+    /// [clock](super::Backend::clock) may do nothing.
+    fn rewind(&self, rewind: Rewind) -> Answer<'_, ()>;
 }
 
 /// Selects the rows whose next attempt was set by a clock that was ahead.

@@ -1,5 +1,6 @@
 //! Translates the requests of the `AuxiliaryTables` trait into SQL statements.
 
+use std::future::ready;
 use std::ops::{Bound, Range};
 use std::sync::Arc;
 
@@ -10,8 +11,8 @@ use noex_durable::backend::auxiliary::{
 };
 use noex_durable::backend::auxiliary_tables::{
     AuxiliaryTables, Backlog, DueMessage, LogPage, LogPosition, LogRead, MessageList, MessageScan,
-    PAGE_BYTES, PAGE_ROWS, RowVerdict, SKIPPED_MAX, ViewList, first_answers, size_of_entries,
-    size_of_messages,
+    PAGE_BYTES, PAGE_ROWS, Rewind, RowVerdict, SKIPPED_MAX, ViewList, first_answers,
+    size_of_entries, size_of_messages,
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
 use noex_durable::backend::{Answer, Key, LeaseId, RowLane, StoredTime};
@@ -324,6 +325,16 @@ impl<S: Session + Send> AuxiliaryTables for AuxiliaryClient<S> {
             let rows = self.scan(IfDenied::Fail, &search_sql::REMOVE_SUMMARIES, parameters);
             Ok(rows.await?.len() as u64)
         })
+    }
+
+    fn passed_time(&self, _now: StoredTime) -> Answer<'_, Option<StoredTime>> {
+        // Rows expire by the clock of the database.
+        Box::pin(ready(Ok(None)))
+    }
+
+    fn rewind(&self, _rewind: Rewind) -> Answer<'_, ()> {
+        // Attempts are set by the clock of the database.
+        Box::pin(ready(Ok(())))
     }
 }
 

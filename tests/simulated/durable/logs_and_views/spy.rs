@@ -1,6 +1,7 @@
 //! `Spy`: a store that counts requests, can be distant, and has an index on its views.
 
 use std::future::{pending, ready};
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
@@ -13,12 +14,12 @@ use noex_durable::backend::auxiliary::{
     AuxiliaryRows, Message, MessageId, NextAttempt, Receipt, Receiver, RequestHash, View,
 };
 use noex_durable::backend::auxiliary_tables::{
-    AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, RowVerdict,
-    ViewList,
+    AuxiliaryTables, Backlog, DueMessage, LogPage, LogRead, MessageList, MessageScan, Rewind,
+    RowVerdict, ViewList,
 };
 use noex_durable::backend::message_page::{LaneFront, LaneRead, MessageRead, RangeRead};
 use noex_durable::backend::{
-    Answer, Backend, BackendError, Beat, Commit, DueRows, Key, LeaseId, Replacement, Scan,
+    Answer, Backend, BackendError, Beat, Commit, DueRows, Key, LeaseId, Replacement, RowLane, Scan,
     StartRead, StartRows, StateInfo, StoredRow, StoredTime,
 };
 use tokio::time::sleep;
@@ -173,6 +174,11 @@ impl AuxiliaryTables for Spy {
         view_digests(keys: &'a [Key]) -> Vec<Option<u64>>;
         views(list: &'a ViewList) -> Vec<(EncodedKey, View)>;
         purge(now: StoredTime) -> bool;
+        skip_to_sender(list: &'a MessageList, lane: &'a RowLane) -> Option<(EncodedKey, MessageId)>;
+        next_due(kind: &'a str, after: &'a (NextAttempt, EncodedKey), limit: usize)
+            -> Vec<DueMessage>;
+        entry_times(key: &'a Key, numbers: Range<u64>) -> Vec<(u64, StoredTime)>;
+        remove_summaries(key: &'a Key) -> u64;
     }
 
     fn check(&self) -> Answer<'_, ()> {
@@ -185,5 +191,14 @@ impl AuxiliaryTables for Spy {
     fn entries<'a>(&'a self, lease: LeaseId, reads: &'a [LogRead]) -> Answer<'a, Vec<LogPage>> {
         self.log_reads.fetch_add(1, Relaxed);
         self.delayed(self.store.backend().auxiliary().entries(lease, reads))
+    }
+
+    // These tests have no wrong clocks, so the requests that make up for them are not counted.
+    fn passed_time(&self, _now: StoredTime) -> Answer<'_, Option<StoredTime>> {
+        Box::pin(ready(Ok(None)))
+    }
+
+    fn rewind(&self, _rewind: Rewind) -> Answer<'_, ()> {
+        Box::pin(ready(Ok(())))
     }
 }
