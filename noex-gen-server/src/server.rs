@@ -152,6 +152,10 @@ pub trait GenServer: Sized + Send + 'static {
     #[doc(hidden)]
     const __MAY_HAVE_PROTOCOLS: bool = true;
 
+    /// Whether the callbacks run on a thread of their own.
+    #[doc(hidden)]
+    const __HAS_THREAD: bool = false;
+
     /// Whether the server may have casts. The store is not scanned for the messages of others.
     #[doc(hidden)]
     const HAS_CASTS: bool = true;

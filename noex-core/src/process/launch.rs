@@ -13,6 +13,7 @@ use tracing::Span;
 
 use super::AnyProcess;
 use super::run::AnyTask;
+use super::shared_task::TaskOwner;
 use crate::exit::ExitReason;
 use crate::node::LocalNode;
 use crate::trace::ProcessSpan;
@@ -24,6 +25,7 @@ type Task = Pin<Box<dyn AnyTask>>;
 #[derive(Default)]
 pub struct Launch {
     span: Option<ProcessSpan>,
+    is_shared: bool,
     is_deferred: bool,
     deferred: Option<Task>,
 }
@@ -32,6 +34,11 @@ impl Launch {
     /// Makes all code of the process run in `span`.
     pub fn set_span(&mut self, span: Span) {
         self.span = Some(ProcessSpan::new(span));
+    }
+
+    /// Lets the initialization of the process get a [`SharedTask`](super::SharedTask).
+    pub const fn share(&mut self) {
+        self.is_shared = true;
     }
 
     /// Keeps the task from running until [`run_unawaited`](Self::run_unawaited) is called.
@@ -77,6 +84,9 @@ impl Launch {
                 process.mailbox().set_span(span.clone());
             }
             task = Box::pin(InSpan { task, span });
+        }
+        if self.is_shared {
+            task = Box::pin(TaskOwner::new(task));
         }
         if self.is_deferred {
             self.deferred = Some(task);

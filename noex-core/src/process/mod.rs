@@ -22,6 +22,7 @@ mod overdue;
 mod scope;
 mod spawn;
 mod launch;
+mod shared_task;
 mod keeping;
 mod kept_mailbox;
 mod time_slice;
@@ -44,7 +45,11 @@ pub use receiver::{Inbox, Receiver};
 pub use scope::{
     BlockGuard, current_key, current_pid, current_server, is_across_test_network, refuse,
 };
+#[doc(hidden)]
+pub use shared_task::SharedTask;
 pub use spawn::{FindError, SpawnOptions, Unstarted};
+#[doc(hidden)]
+pub use thread::ThreadScope;
 pub use thread::{DroppedReplies, run_as};
 #[doc(hidden)]
 pub use turns::Turns;

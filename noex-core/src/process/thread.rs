@@ -33,13 +33,35 @@ pub fn run_as<T>(
     pid: Pid,
     work: impl FnOnce() -> T,
 ) -> (Result<T, Panic>, DroppedReplies) {
-    let mut scope = match node.process(pid) {
-        Some(process) => Scope::Process(process),
-        // The process was killed in the meantime, so dropped calls fail at once.
-        None => Scope::Node(node.clone()),
-    };
-    let (outcome, unanswered) = scope.run(|| catch(work));
-    (outcome, DroppedReplies(unanswered.map(Box::new)))
+    ThreadScope::new(node, pid).run(work)
+}
+
+/// Does what [`run_as`] does, without looking the process up each time.
+#[derive(Debug)]
+pub struct ThreadScope(Scope);
+
+impl ThreadScope {
+    /// Looks up the process `pid`.
+    #[must_use]
+    pub fn new(node: &LocalNode, pid: Pid) -> Self {
+        Self(match node.process(pid) {
+            Some(process) => Scope::Process(process),
+            // The process was killed in the meantime, so dropped calls fail at once.
+            None => Scope::Node(node.clone()),
+        })
+    }
+
+    /// See [`run_as`].
+    pub fn run<T>(&mut self, work: impl FnOnce() -> T) -> (Result<T, Panic>, DroppedReplies) {
+        // A process closes its mailbox before it leaves the table.
+        if let Scope::Process(process) = &self.0
+            && process.mailbox().header.is_closed()
+        {
+            *self = Self::new(process.node(), process.pid());
+        }
+        let (outcome, unanswered) = self.0.run(|| catch(work));
+        (outcome, DroppedReplies(unanswered.map(Box::new)))
+    }
 }
 
 /// Reply handles that were dropped without a reply. Dropping this value fails their calls. Inside a

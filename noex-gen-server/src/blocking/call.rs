@@ -114,6 +114,10 @@ pub(super) fn enter_runtime(node: &LocalNode) -> EnterGuard<'_> {
     node.runtime().enter()
 }
 
+pub(super) fn is_on_server_thread() -> bool {
+    ENTERED.get().is_some()
+}
+
 /// Polls a call until it ends.
 fn block_on<C: Future + Unpin>(mut call: C) -> C::Output {
     assert!(

@@ -8,10 +8,10 @@ use std::time::Duration;
 use crossbeam_channel::{Sender, bounded};
 use noex_core::task::{is_clock_paused, run_blocking_on, spawn_on};
 use tokio::runtime::Handle;
-use tokio::sync::oneshot::{self, error::RecvError};
+use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
-use super::thread::JobResult;
+use super::call::is_on_server_thread;
 
 /// A paused clock stands until a thread has worked this long in real time.
 const GRACE: Duration = Duration::from_millis(100);
@@ -21,6 +21,10 @@ const STEP: Duration = Duration::from_millis(5);
 
 /// After this time, a thread no longer slows the clock down, so that a test can still skip a day.
 const PACED_MAX: Duration = Duration::from_secs(10);
+
+/// How many jobs the thread takes in a row before it checks again whether the clock is paused. The
+/// check takes about as long as passing a message.
+const UNCHECKED_MAX: u8 = 32;
 
 /// Lets a paused clock follow the real time for which a thread works. A short job takes no time.
 /// The clock can't just stand, because a job may hang, or wait for a timer.
@@ -35,17 +39,24 @@ pub(super) struct Pace {
     worked: Duration,
     /// The sum of the steps.
     paced: Duration,
+    /// How many more jobs can assume that the clock still runs.
+    unchecked: u8,
 }
 
 impl Pace {
-    /// Waits for the result of a job.
-    pub(super) async fn wait(
-        &mut self,
-        result: oneshot::Receiver<JobResult>,
-    ) -> Result<JobResult, RecvError> {
-        if !is_clock_paused() {
-            return result.await;
+    /// Returns `true` if the clock is paused, so that the next job needs [`wait`](Self::wait).
+    pub(super) fn is_needed(&mut self) -> bool {
+        if self.unchecked > 0 && is_on_server_thread() {
+            self.unchecked -= 1;
+            return false;
         }
+        let is_paused = is_clock_paused();
+        self.unchecked = if is_paused { 0 } else { UNCHECKED_MAX };
+        is_paused
+    }
+
+    /// Waits for the result of a job, while the clock is paused.
+    pub(super) async fn wait<T>(&mut self, result: impl Future<Output = T>) -> T {
         if self.ended != Some(Instant::now()) {
             *self = Self::default();
         }

@@ -4,14 +4,12 @@ use std::any::Any;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, resume_unwind};
 
-use crossbeam_channel::Sender;
 use noex_core::mailbox::Info;
 use noex_core::trace::Scope;
 use noex_core::{ExitReason, Panic, ReplyTo};
-use tokio::sync::oneshot;
 
 use super::paused_clock::Pace;
-use super::thread::{Job, JobResult, QueuedJob, start};
+use super::thread::{Job, JobResult, QueuedJob, Thread, start};
 use super::thread_end::AwaitedThread;
 use super::{AcceptsOnThread, BlockingContext, BlockingServer};
 use crate::{Accepted, Accepts, Flow, GenServer, Protocol};
@@ -20,9 +18,10 @@ use crate::{Accepted, Accepts, Flow, GenServer, Protocol};
 ///
 /// This is an ordinary process that passes each message to the blocking server's thread, and waits
 /// until the message has been handled. Message order, mailbox limits, deadlines and exit signals
-/// therefore work as in any other process.
+/// therefore work as in any other process. While messages are queued, the thread goes from one to
+/// the next without waiting for the runtime.
 pub struct OnThread<B: BlockingServer> {
-    thread: Sender<QueuedJob<B>>,
+    thread: Thread<B>,
     /// It is only dropped, so a panic can't leave it half changed.
     _awaited: AssertUnwindSafe<AwaitedThread>,
     /// Whether the thread has panicked or ended. If so, the state is gone and `terminate` is
@@ -33,15 +32,20 @@ pub struct OnThread<B: BlockingServer> {
 
 impl<B: BlockingServer> OnThread<B> {
     async fn perform(&mut self, job: Job<B>) -> Flow {
-        let (done, outcome) = oneshot::channel();
-        let scope = Scope::current().map(Box::new);
-        let sent = self.thread.try_send(QueuedJob { job, scope, done });
-        let JobResult { flow, dropped } = match (sent, self.pace.wait(outcome).await) {
-            (Ok(()), Ok(done)) => done,
-            _gone => {
-                self.broken = true;
-                return Flow::Stop(ExitReason::error("the server's thread ended unexpectedly"));
-            }
+        let is_paced = self.pace.is_needed();
+        let outcome = self.thread.run(QueuedJob {
+            job,
+            scope: Scope::current().map(Box::new),
+            is_paced,
+        });
+        let result = if is_paced {
+            self.pace.wait(outcome).await
+        } else {
+            outcome.await
+        };
+        let Some(JobResult { flow, dropped }) = result else {
+            self.broken = true;
+            return Flow::Stop(ExitReason::error("the server's thread ended unexpectedly"));
         };
         // The callback on the thread may have dropped reply handles without a reply. Drop them
         // here, within the process, so that their calls fail with its exit reason if the process
@@ -61,6 +65,7 @@ impl<B: BlockingServer> GenServer for OnThread<B> {
 
     const IS_LOCAL: bool = B::IS_LOCAL;
     const __MAY_HAVE_PROTOCOLS: bool = B::__MAY_HAVE_PROTOCOLS;
+    const __HAS_THREAD: bool = true;
     const MUTATING_CALLS: &'static [&'static str] = B::MUTATING_CALLS;
     const HAS_TERMINATE: bool = B::HAS_TERMINATE;
     const IMPLEMENTS_TERMINATE: bool = B::HAS_TERMINATE;

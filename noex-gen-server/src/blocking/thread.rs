@@ -2,15 +2,16 @@
 //! server has ended.
 
 use std::any::Any;
-use std::thread;
+use std::future::poll_fn;
+use std::task::Poll;
+use std::{mem, thread};
 
-use crossbeam_channel::{Receiver, Sender, bounded};
+use crossbeam_channel::{Receiver, Sender, TryRecvError, bounded};
 use noex_core::call::dropping_state;
 use noex_core::mailbox::Info;
-use noex_core::process::{DroppedReplies, run_as};
+use noex_core::process::{DroppedReplies, SharedTask, ThreadScope, run_as};
 use noex_core::trace::{ProcessSpan, Scope};
 use noex_core::{ExitReason, LocalNode, Panic, Pid, ReplyTo, report};
-use tokio::sync::oneshot;
 
 use super::call::enter_runtime;
 use super::thread_end::{AwaitedThread, Progress};
@@ -30,12 +31,13 @@ pub(super) enum Job<B: BlockingServer> {
     End(ExitReason),
 }
 
-/// A job, with the channel for its result.
+/// A job, and how the thread runs it.
 pub(super) struct QueuedJob<B: BlockingServer> {
     pub(super) job: Job<B>,
     /// The trace of the handler that waits for the job.
     pub(super) scope: Option<Box<Scope>>,
-    pub(super) done: oneshot::Sender<JobResult>,
+    /// Whether the process paces a paused clock while it waits. Only the runtime can do that.
+    pub(super) is_paced: bool,
 }
 
 /// The result of a job. After a panic, the thread drops the state and ends.
@@ -44,17 +46,74 @@ pub(super) struct JobResult {
     pub(super) dropped: DroppedReplies,
 }
 
-/// Starts the thread of a server, and returns the sender for its jobs. The thread ends when the
-/// sender is dropped, and the process ends after the thread when the [`AwaitedThread`] is dropped.
+/// The channels from a process to its thread and back.
+pub(super) struct Thread<B: BlockingServer> {
+    jobs: Sender<QueuedJob<B>>,
+    results: Receiver<JobResult>,
+}
+
+impl<B: BlockingServer> Thread<B> {
+    /// Passes `job` to the thread. The future returns `None` if the thread has ended. It needs no
+    /// waker, because the thread polls or wakes the task of the process after each job.
+    pub(super) fn run(&self, job: QueuedJob<B>) -> impl Future<Output = Option<JobResult>> {
+        // Sending only fails if the thread has ended, which also closes the other channel.
+        let mut is_just_sent = self.jobs.try_send(job).is_ok();
+        poll_fn(move |_| {
+            if mem::take(&mut is_just_sent) {
+                return Poll::Pending;
+            }
+            match self.results.try_recv() {
+                Ok(result) => Poll::Ready(Some(result)),
+                Err(TryRecvError::Empty) => Poll::Pending,
+                Err(TryRecvError::Disconnected) => Poll::Ready(None),
+            }
+        })
+    }
+}
+
+/// The thread's way back to its process. The fields are dropped in this order, so the process wakes
+/// up to a closed channel.
+struct Results {
+    tx: Sender<JobResult>,
+    task: WokenOnDrop,
+}
+
+struct WokenOnDrop(SharedTask);
+
+impl Drop for WokenOnDrop {
+    fn drop(&mut self) {
+        self.0.wake();
+    }
+}
+
+impl Results {
+    /// Passes a result to the process. If the server continues, the next job is usually queued
+    /// when this method returns.
+    fn send(&self, result: JobResult, is_paced: bool) {
+        let continues = matches!(result.flow, Ok(Flow::Continue));
+        // Ignore the error: sending only fails if the process was killed.
+        drop(self.tx.try_send(result));
+        if continues && !is_paced {
+            self.task.0.poll_here();
+        } else {
+            self.task.0.wake();
+        }
+    }
+}
+
+/// Starts the thread of a server from its `init`. The thread ends when the [`Thread`] is dropped,
+/// and the process ends after the thread when the [`AwaitedThread`] is dropped.
 ///
 /// # Errors
 /// An exit reason, if the system can't start another thread.
 pub(super) fn start<B: BlockingServer>(
     cx: BlockingContext<B>,
-) -> Result<(Sender<QueuedJob<B>>, AwaitedThread), ExitReason> {
+) -> Result<(Thread<B>, AwaitedThread), ExitReason> {
     // A capacity of one is enough: the process waits for the result of each job before it sends the
     // next one.
-    let (tx, jobs) = bounded(1);
+    let (jobs, job_rx) = bounded(1);
+    let (tx, results) = bounded(1);
+    let task = SharedTask::starting().expect("a blocking server is spawned with a shared task");
     let node = cx.node().clone();
     let pid = cx.pid();
     let (progress, watched) = Progress::new();
@@ -62,8 +121,15 @@ pub(super) fn start<B: BlockingServer>(
     // A panic on this thread ends the server.
     let thread = thread::Builder::new().name(format!("noex {pid}"));
     // The thread is not joined: it can still be in a callback after its process was killed.
-    match thread.spawn(move || work(&jobs, cx, span.as_ref(), progress)) {
-        Ok(_detached) => Ok((tx, AwaitedThread::new(node, pid, watched))),
+    let run = move || {
+        let task = WokenOnDrop(task);
+        work(&job_rx, &Results { tx, task }, cx, span.as_ref(), progress);
+    };
+    match thread.spawn(run) {
+        Ok(_detached) => Ok((
+            Thread { jobs, results },
+            AwaitedThread::new(node, pid, watched),
+        )),
         Err(error) => Err(ExitReason::error(format_args!(
             "can't start a thread: {error}"
         ))),
@@ -72,6 +138,7 @@ pub(super) fn start<B: BlockingServer>(
 
 fn work<B: BlockingServer>(
     jobs: &Receiver<QueuedJob<B>>,
+    results: &Results,
     mut cx: BlockingContext<B>,
     span: Option<&ProcessSpan>,
     progress: Progress,
@@ -79,17 +146,22 @@ fn work<B: BlockingServer>(
     let node = cx.node().clone();
     let pid = cx.pid();
     let _runtime = enter_runtime(&node);
+    let mut process = ThreadScope::new(&node, pid);
     let mut state = None;
-    while let Ok(QueuedJob { job, scope, done }) = jobs.recv() {
+    while let Ok(queued) = jobs.recv() {
+        let QueuedJob {
+            job,
+            scope,
+            is_paced,
+        } = queued;
         let in_span = span.map(ProcessSpan::enter);
-        let (flow, dropped) = run_as(&node, pid, || match scope {
+        let (flow, dropped) = process.run(|| match scope {
             Some(scope) => scope.enter(|| perform(&mut state, job, &mut cx)),
             None => perform(&mut state, job, &mut cx),
         });
         drop(in_span);
         let has_panicked = flow.is_err();
-        // Ignore the error: sending only fails if the process was killed.
-        drop(done.send(JobResult { flow, dropped }));
+        results.send(JobResult { flow, dropped }, is_paced);
         if has_panicked {
             break;
         }

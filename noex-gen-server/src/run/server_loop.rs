@@ -55,6 +55,8 @@ pub(crate) fn spawn_server<S: GenServer>(
     let spawn: Spawn<S> = const {
         if let Some(events) = S::OWN_EVENTS {
             events.spawn
+        } else if S::__HAS_THREAD {
+            spawn_shared::<S>
         } else {
             spawn_for::<S, NoEvents>()
         }
@@ -75,6 +77,20 @@ pub(crate) const fn spawn_for<S: GenServer, E: Events<S>>() -> Spawn<S> {
         spawn_plain::<S, Box<S>, Inline, E>,
         spawn_plain::<S, Box<S>, Boxed, E>,
     )
+}
+
+/// Spawns a blocking server, whose thread polls the message loop too.
+fn spawn_shared<S: GenServer>(
+    node: &LocalNode,
+    options: SpawnOptions,
+    launch: Option<&mut Launch>,
+    args: StartArgs<S>,
+) -> Arc<Process<Request<S>>> {
+    let mut default = Launch::default();
+    let launch = launch.unwrap_or(&mut default);
+    launch.share();
+    let spawn = const { spawn_for::<S, NoEvents>() };
+    spawn(node, options, Some(launch), args)
 }
 
 fn spawn_durable<S: GenServer, E: Events<S>>(

@@ -318,6 +318,76 @@ async fn a_kill_ends_the_process_at_once_and_the_thread_after_its_callback() {
     .await;
 }
 
+/// Keeps the thread of `server` in a call until the first result is dropped. The second result has
+/// a message once that call has begun.
+async fn queue_hold(
+    node: &LocalNode,
+    server: &ServerRef<OnThread<Worker>>,
+) -> (mpsc::Sender<()>, mpsc::Receiver<()>) {
+    let (here, is_here) = mpsc::channel();
+    let (gate, held) = mpsc::channel();
+    let server = server.clone();
+    drop(noex_core::task::spawn(node, async move {
+        ask(&server, Step::Hold(here, held)).await
+    }));
+    tokio::task::yield_now().await;
+    (gate, is_here)
+}
+
+/// Starts a worker that is in a call, with 1,000 casts in its mailbox.
+async fn worker_with_backlog(
+    node: &LocalNode,
+) -> (ServerRef<OnThread<Worker>>, Log, mpsc::Sender<()>) {
+    let (server, log) = worker(node).await;
+    let (gate, is_here) = queue_hold(node, &server).await;
+    outside(move || is_here.recv().unwrap()).await;
+    for _ in 0..1_000 {
+        server.cast(1).unwrap();
+    }
+    (server, log, gate)
+}
+
+#[tokio::test]
+async fn a_thread_handles_its_backlog_without_a_poll_by_the_runtime() {
+    let node = LocalNode::start(id(1));
+    let (server, _log, first_gate) = worker_with_backlog(&node).await;
+    let (last_gate, is_at_last) = queue_hold(&node, &server).await;
+
+    drop(first_gate);
+    // This blocks the only thread of the runtime.
+    is_at_last.recv_timeout(Duration::from_secs(60)).unwrap();
+    drop(last_gate);
+    assert_eq!(ask(&server, Step::Add(0)).await, Ok(1_000));
+}
+
+#[tokio::test]
+async fn a_suspended_thread_leaves_its_backlog_in_the_mailbox() {
+    let node = LocalNode::start(id(1));
+    let (server, _log, gate) = worker_with_backlog(&node).await;
+    server.inspect().suspend();
+    drop(gate);
+    let state = server.inspect().state().await.unwrap();
+    assert_eq!(state.as_deref(), Some("sum 0"));
+    server.inspect().resume();
+    assert_eq!(ask(&server, Step::Add(0)).await, Ok(1_000));
+}
+
+#[tokio::test]
+async fn a_thread_that_sees_a_kill_before_the_runtime_takes_no_further_message() {
+    let node = LocalNode::start(id(1));
+    let (server, log, first_gate) = worker_with_backlog(&node).await;
+    let (_last_gate, is_at_last) = queue_hold(&node, &server).await;
+    let ended = node.ended(server.pid());
+    node.exit(node.pid(), server.pid(), ExitReason::Killed)
+        .unwrap();
+
+    drop(first_gate);
+    let last_call = is_at_last.recv_timeout(Duration::from_secs(60));
+    assert_eq!(last_call, Err(mpsc::RecvTimeoutError::Disconnected));
+    assert_eq!(soon("it ends", ended).await, ExitReason::Killed);
+    assert!(log.lock().iter().all(|line| line == "dropped"));
+}
+
 #[tokio::test]
 async fn timers_and_continuations_run_on_the_thread_too() {
     let node = LocalNode::start(id(1));
