@@ -3,7 +3,13 @@
 
 #![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
+use std::pin::Pin;
+use std::task::{self, Poll};
+use std::time::Duration;
+
 use allocation_counter::measure;
+use futures_core::Stream;
+use noex_core::mailbox::Info;
 use noex_core::{ExitReason, LocalNode, ReplyTo};
 use noex_gen_server::{Context, Flow, GenServer, HasEvents, OwnEvents, ServerRef};
 use tokio::runtime::{Builder, Runtime};
@@ -143,4 +149,92 @@ fn an_event_allocates_nothing() {
     run();
     let counted = measure(run);
     assert!(counted.count_total <= OTHERS, "{}", counted.count_total);
+}
+
+/// Sends itself one message after the other, and replies after the last one.
+struct Repeater {
+    send: fn(&Context<Self>),
+    left: u64,
+    reply: Option<ReplyTo<()>>,
+}
+
+impl Repeater {
+    fn count(&mut self) -> Flow {
+        self.left -= 1;
+        if let Some(reply) = self.reply.take_if(|_| self.left == 0) {
+            reply.send(());
+        }
+        Flow::Continue
+    }
+}
+
+impl GenServer for Repeater {
+    type Args = fn(&Context<Self>);
+    type Call = ReplyTo<()>;
+    type Cast = u64;
+
+    async fn init(send: Self::Args, _: &mut Context<Self>) -> Result<Self, ExitReason> {
+        Ok(Self {
+            send,
+            left: MESSAGES,
+            reply: None,
+        })
+    }
+
+    async fn handle_call(&mut self, reply: ReplyTo<()>, cx: &mut Context<Self>) -> Flow {
+        self.reply = Some(reply);
+        (self.send)(cx);
+        Flow::Continue
+    }
+
+    async fn handle_cast(&mut self, _: u64, cx: &mut Context<Self>) -> Flow {
+        if self.left > 1 {
+            (self.send)(cx);
+        }
+        self.count()
+    }
+
+    async fn handle_info(&mut self, _: Info, _: &mut Context<Self>) -> Flow {
+        self.count()
+    }
+}
+
+/// Returns the number of allocations for each message of a [`Repeater`].
+fn allocations_of(send: fn(&Context<Repeater>)) -> u64 {
+    let runtime = Builder::new_current_thread().enable_all().build().unwrap();
+    let repeater = runtime.block_on(async {
+        let node = LocalNode::start("a@127.0.0.1:4369".parse().unwrap());
+        Repeater::start(send).on(&node).await.unwrap()
+    });
+    let call = async { repeater.call(|reply| reply).timeout(Duration::MAX).await };
+    measure(|| runtime.block_on(call).unwrap()).count_total / MESSAGES
+}
+
+/// A stream with this many items.
+struct Numbers(u64);
+
+impl Stream for Numbers {
+    type Item = u64;
+
+    fn poll_next(mut self: Pin<&mut Self>, _: &mut task::Context<'_>) -> Poll<Option<u64>> {
+        let next = self.0.checked_sub(1);
+        self.0 = next.unwrap_or(0);
+        Poll::Ready(next)
+    }
+}
+
+#[test]
+fn an_item_of_a_stream_passes_through_an_empty_mailbox_once() {
+    assert_eq!(allocations_of(|cx| _ = cx.attach(Numbers(MESSAGES))), 4);
+}
+
+#[test]
+fn a_timer_without_a_delay_needs_two_allocations() {
+    assert_eq!(allocations_of(|cx| _ = cx.cast_after(Duration::ZERO, 1)), 2);
+}
+
+#[test]
+fn the_result_of_a_task_needs_no_link_and_no_acknowledgement() {
+    let count = allocations_of(|cx| _ = cx.cast_when(async { 1 }));
+    assert!(count <= 7, "{count}");
 }

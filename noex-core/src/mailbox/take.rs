@@ -251,6 +251,12 @@ impl Header {
         quiet
     }
 
+    /// Returns `true` if the queue is still empty, and no control flag is set.
+    #[inline]
+    pub(crate) fn is_quiet(&self) -> bool {
+        self.wake_on_push.load(Ordering::Relaxed) && self.control_flags() == 0
+    }
+
     /// Publishes the number of items `left` in the batch, so that the reported length of the
     /// mailbox is exact.
     #[inline]

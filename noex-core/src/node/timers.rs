@@ -49,16 +49,18 @@ impl LocalNode {
     /// Like [`start_timer`](Self::start_timer), but posts a timer without a delay before it returns,
     /// unless an earlier timer of `owner` has yet to be posted.
     #[doc(hidden)]
-    pub fn start_or_post_timer(&self, owner: Pid, delay: Duration) -> TimerRef {
+    pub fn start_or_post_timer<M: Send + 'static>(
+        &self,
+        owner: &Process<M>,
+        delay: Duration,
+    ) -> TimerRef {
         if delay.is_zero()
-            && let Some(timer) = self.timers().skip_queue(owner, Instant::now())
+            && let Some(timer) = self.timers().skip_queue(owner.pid())
         {
-            if let Some(process) = self.timer_process(owner) {
-                process.post(Info::Timer(timer));
-            }
+            owner.post(Info::Timer(timer));
             return timer;
         }
-        self.start_timer(owner, delay)
+        self.start_timer(owner.pid(), delay)
     }
 
     /// Starts an earlier timer of `owner` again, with the same number. It is due at `at`.

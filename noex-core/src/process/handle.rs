@@ -157,6 +157,12 @@ impl<M: Send + 'static> Process<M> {
         self
     }
 
+    /// Like [`LocalNode::post`], without a lookup.
+    #[doc(hidden)]
+    pub fn post(&self, info: Info) -> bool {
+        self.as_any().post(info)
+    }
+
     /// Queues a message after those of the senders that have waited longer. If there is no room for
     /// it, sets `claim`, and wakes the task of `cx` at its turn. Dropping the claim ends the wait.
     ///

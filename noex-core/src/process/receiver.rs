@@ -367,6 +367,14 @@ impl<M: Send + 'static> Inbox<M> {
         }
     }
 
+    /// Returns `true` if `process` has no item and no control request to handle. Takes no lock, and
+    /// can return `false` although there is none.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_quiet(&self, process: &Process<M>) -> bool {
+        self.batch.is_empty() && process.mailbox().header().is_quiet()
+    }
+
     /// Returns one of the items that are received before those in the mailbox.
     #[doc(hidden)]
     #[must_use]

@@ -45,6 +45,8 @@ pub struct SpawnOptions {
     pub overflow: Overflow,
     /// The process to link the new process to when it starts.
     pub link: Option<Pid>,
+    /// Whether `link` only names the parent.
+    pub(crate) is_unlinked: bool,
     /// Describes the process for inspection. [`ProcessType::PLAIN`] by default.
     #[doc(hidden)]
     pub process_type: &'static ProcessType,
@@ -58,6 +60,7 @@ impl Default for SpawnOptions {
             capacity: CAPACITY_DEFAULT,
             overflow: Overflow::Refuse,
             link: None,
+            is_unlinked: false,
             process_type: &ProcessType::PLAIN,
             unstarted: None,
         }
@@ -69,6 +72,16 @@ impl SpawnOptions {
     #[must_use]
     pub const fn link(mut self, other: Pid) -> Self {
         self.link = Some(other);
+        self
+    }
+
+    /// Has the effect of [`link`](Self::link) and an immediate `unlink`: the process belongs to
+    /// `parent`, and pauses with it.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn unlinked_child_of(mut self, parent: Pid) -> Self {
+        self.link = Some(parent);
+        self.is_unlinked = true;
         self
     }
 
@@ -220,7 +233,9 @@ impl LocalNode {
         options: &SpawnOptions,
     ) -> Arc<dyn AnyProcess> {
         self.process_started(Arc::clone(&process));
-        if let Some(other) = options.link {
+        if let Some(other) = options.link
+            && !options.is_unlinked
+        {
             self.link(process.pid(), other);
         }
         process

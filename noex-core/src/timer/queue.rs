@@ -87,8 +87,12 @@ impl<T> TimerQueue<T> {
 
     /// Returns `false` if no timer of `owner` is due. For an owner with many timers, the timers of
     /// all owners count.
-    pub(super) fn may_have_due(&self, owner: Pid, now: Instant) -> bool {
-        if self.poll_timeout().is_none_or(|first| first > now) {
+    pub(super) fn may_have_due(&self, owner: Pid, now: impl FnOnce() -> Instant) -> bool {
+        let Some(first) = self.poll_timeout() else {
+            return false;
+        };
+        let now = now();
+        if first > now {
             return false;
         }
         let mut own = self.owned.range(timers_of(owner)).enumerate();
@@ -164,10 +168,10 @@ mod tests {
             for _ in 0..later {
                 queue.insert(one, now + Duration::from_secs(1), "later");
             }
-            assert!(!queue.may_have_due(one, now));
+            assert!(!queue.may_have_due(one, || now));
             queue.insert(one, now, "due");
-            assert!(queue.may_have_due(one, now));
-            assert!(!queue.may_have_due(two, now));
+            assert!(queue.may_have_due(one, || now));
+            assert!(!queue.may_have_due(two, || now));
         }
     }
 

@@ -73,7 +73,7 @@ impl<T> TimerShards<T> {
 
     /// Returns a number for a timer that is due `now`, and that the caller posts. Returns `None` if
     /// that timer could overtake an earlier one of `owner`.
-    pub(super) fn skip_queue(&self, owner: Pid, now: Instant) -> Option<TimerRef> {
+    pub(super) fn skip_queue(&self, owner: Pid, now: impl FnOnce() -> Instant) -> Option<TimerRef> {
         let mut shard = self.shard_of(owner).lock();
         let is_posting = self.posting.load(Ordering::Acquire) == shard.index;
         if is_posting || shard.queue.may_have_due(owner, now) {
@@ -223,7 +223,7 @@ mod tests {
     fn no_timer_skips_the_queue_until_an_earlier_one_of_its_owner_is_posted() {
         let setting = Setting::new(4);
         let can_skip = |seconds| {
-            let timer = setting.shards.skip_queue(pid(1), setting.at(seconds));
+            let timer = setting.shards.skip_queue(pid(1), || setting.at(seconds));
             timer.is_some()
         };
         setting.start(pid(1), 10);

@@ -80,10 +80,11 @@ impl Timers {
         self.add(owner, |queue| queue.insert_again(owner, timer, at, message));
     }
 
-    /// Returns a number for a timer that is due `now`, and that the caller posts. Returns `None` if
+    /// Returns a number for a timer that is due now, and that the caller posts. Returns `None` if
     /// the timer has to wait behind another one.
-    pub(crate) fn skip_queue(&self, owner: Pid, now: Instant) -> Option<TimerRef> {
-        self.shards().skip_queue(owner, now.into_std())
+    pub(crate) fn skip_queue(&self, owner: Pid) -> Option<TimerRef> {
+        self.shards()
+            .skip_queue(owner, || Instant::now().into_std())
     }
 
     fn shards(&self) -> &TimerShards<TimerMessage> {

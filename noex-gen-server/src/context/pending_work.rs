@@ -1,9 +1,9 @@
 //! `PendingWork`: work that a server has scheduled for itself.
 
 use std::any::{Any, TypeId, type_name};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque, btree_map};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use noex_core::inspect::MessageKind;
@@ -123,6 +123,11 @@ impl LazyWork {
     pub(crate) fn share(&self) -> Self {
         let work = Arc::clone(self.0.get_or_init(Box::default));
         Self(OnceBox::with_value(Box::new(work)))
+    }
+
+    /// Returns a handle for a task, which must not keep the work of an ended server in memory.
+    pub(crate) fn downgrade(&self) -> Weak<PendingWork> {
+        Arc::downgrade(self.0.get_or_init(Box::default))
     }
 
     #[inline]
@@ -245,11 +250,10 @@ pub(super) struct Idle {
 }
 
 impl PendingWork {
+    /// Adds the entry of the timer that `start` starts.
     pub(crate) fn start_once(
         &self,
-        node: &LocalNode,
-        owner: Pid,
-        delay: Duration,
+        start: &dyn Fn() -> TimerRef,
         message: Message,
         last_message: Option<MessageKind>,
         codec: Option<&'static CastCodec>,
@@ -264,7 +268,7 @@ impl PendingWork {
             origin: state.origins.begin_work(last_message),
             codec,
         });
-        let timer = node.start_or_post_timer(owner, delay);
+        let timer = start();
         state.timers.insert(timer, Contained::new(entry));
         timer
     }
@@ -479,12 +483,13 @@ impl PendingWork {
     }
 
     pub(crate) fn has_continuation(&self) -> bool {
-        !self.state.lock().continuations.is_empty()
+        self.is_pending() && !self.state.lock().continuations.is_empty()
     }
 
     /// Prepares for the next message: restarts the idle time-out if the last event was a message.
-    /// Returns `true` if unused memory should be freed.
-    pub(crate) fn before_receive(&self, node: &LocalNode, owner: Pid) -> bool {
+    /// The mailbox `is_quiet` if it has nothing to handle. Returns `true` if unused memory should be
+    /// freed.
+    pub(crate) fn before_receive(&self, node: &LocalNode, owner: Pid, is_quiet: bool) -> bool {
         let mut state = self.state.lock();
         if !state.continuations.is_empty() {
             return false;
@@ -492,7 +497,12 @@ impl PendingWork {
         state.handler = Activity::Idle;
         state.origins.end_message();
         if let Some(streamed) = state.streamed.take() {
-            node.post(owner, Info::Other(streamed));
+            // The request for the next item waits behind the queued items, a move and a commit.
+            if is_quiet && !self.is_waiting_to_move() && self.keeper.get().is_none() {
+                streamed.grant();
+            } else {
+                node.post(owner, Info::Other(streamed));
+            }
         }
         if let Some(idle) = &mut state.idle
             && std::mem::replace(&mut idle.is_message, true)
@@ -555,13 +565,16 @@ impl State {
             idle.timer = None;
             return Some(Expired::Idle);
         }
+        let btree_map::Entry::Occupied(mut entry) = self.timers.entry(timer) else {
+            return None;
+        };
         if let Entry::Every {
             period,
             due,
             make,
             has_fired,
             origin,
-        } = &mut **self.timers.get_mut(&timer)?
+        } = &mut **entry.get_mut()
         {
             self.origins.begin_own_message(*origin);
             *due = next_due(*due, *period, Instant::now());
@@ -572,7 +585,7 @@ impl State {
             }
             return Some(Expired::Message(message, None));
         }
-        match self.timers.remove(&timer)?.into_inner() {
+        match entry.remove().into_inner() {
             Entry::Once(once) => {
                 self.note_type(&once.message);
                 self.origins.begin_own_message(once.origin);

@@ -189,7 +189,8 @@ impl<S: GenServer> Context<S> {
         explorer::sets_timer(delay);
         let work = self.active_work();
         let last_message = self.last_message();
-        work.start_once(self.node(), self.pid(), delay, message, last_message, codec)
+        let start = || self.node().start_or_post_timer(self.process(), delay);
+        work.start_once(&start, message, last_message, codec)
     }
 
     /// Like [`send_after`](Self::send_after), but sends `message` to another process on this node.

@@ -328,7 +328,8 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
     fn do_pending_work(&mut self) -> bool {
         let node = self.cx.node();
         let pid = self.cx.pid();
-        if self.cx.pending_work().before_receive(node, pid) {
+        let is_quiet = self.inbox.is_quiet(self.cx.process());
+        if self.cx.pending_work().before_receive(node, pid, is_quiet) {
             self.inbox.shrink(self.cx.process());
         }
         if self.cx.pending_work().has_continuation() {

@@ -3,11 +3,13 @@
 use std::any::{Any, type_name};
 use std::future::poll_fn;
 use std::pin::pin;
+use std::sync::Arc;
 
 use futures_core::Stream;
 use noex_core::explorer::{self, Seen};
 use noex_core::mailbox::Info;
-use noex_core::{LocalNode, Pid, effects};
+use noex_core::process::Process;
+use noex_core::{Pid, effects};
 use tokio::sync::oneshot;
 
 use super::own_tasks::TaskKind;
@@ -34,8 +36,8 @@ impl<S: GenServer> Context<S> {
     /// stream and not handled.
     ///
     /// # Examples
-    /// A server that follows the prices that are published to a group. `noex::guide::streams` also
-    /// shows sockets and channels.
+    /// A server that follows the prices that are published to a group. `noex::guide::own_events`
+    /// also shows sockets and channels.
     /// ```
     /// use std::time::Duration;
     ///
@@ -73,26 +75,22 @@ impl<S: GenServer> Context<S> {
     /// # }
     /// ```
     pub fn attach<T: Any + Send>(&self, stream: impl Stream<Item = T> + Send + 'static) -> Pid {
-        let node = self.node().clone();
-        let server = self.pid();
-        let task = self.spawn(async move {
+        let server = Arc::clone(self.process());
+        self.spawn_as(TaskKind::Attach, async move {
             let mut stream = pin!(stream);
             let mut item_type = Some(type_name::<T>());
-            let mut granted = StreamItem::request(&node, server, None, None);
+            let mut granted = StreamItem::request(&server, None, None);
             while granted.await.is_ok()
                 && let Some(item) = poll_fn(|cx| stream.as_mut().poll_next(cx)).await
             {
-                granted =
-                    StreamItem::request(&node, server, Some(Box::new(item)), item_type.take());
+                granted = StreamItem::request(&server, Some(Box::new(item)), item_type.take());
             }
-        });
-        self.pending_work().tasks.set_kind(task, TaskKind::Attach);
-        task
+        })
     }
 }
 
-/// An item of a stream, and the request to take the next one. After the item was handled, the request
-/// is queued again, so that the messages that have arrived meanwhile come first.
+/// An item of a stream, and the request to take the next one. If messages have arrived while the
+/// item was handled, the request is queued again, so that they come first.
 pub(crate) struct StreamItem {
     pub(crate) item: Option<Box<dyn Any + Send>>,
     /// For the warning that no handler takes the items. Only the first item has it.
@@ -101,20 +99,19 @@ pub(crate) struct StreamItem {
 }
 
 impl StreamItem {
-    fn request(
-        node: &LocalNode,
-        server: Pid,
+    fn request<M: Send + 'static>(
+        server: &Process<M>,
         item: Option<Box<dyn Any + Send>>,
         item_type: Option<&'static str>,
     ) -> oneshot::Receiver<()> {
-        explorer::sees(Seen::ReadsStreamOf(server));
+        explorer::sees(Seen::ReadsStreamOf(server.pid()));
         let (tx, granted) = oneshot::channel();
         let streamed = Self {
             item,
             item_type,
             tx,
         };
-        node.post(server, Info::Other(Box::new(streamed)));
+        server.post(Info::Other(Box::new(streamed)));
         granted
     }
 

@@ -1,8 +1,5 @@
 //! `OwnTasks`: the tasks that belong to one server, and the method that starts them.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-
 use noex_core::process::SpawnOptions;
 use noex_core::sorted::SortedMap;
 use noex_core::trace::in_task;
@@ -80,34 +77,44 @@ impl<S: GenServer> Context<S> {
     /// # }
     /// ```
     pub fn spawn(&self, work: impl Future<Output: TaskOutput> + Send + 'static) -> Pid {
+        self.spawn_as(TaskKind::Spawn, work)
+    }
+
+    pub(super) fn spawn_as(
+        &self,
+        kind: TaskKind,
+        work: impl Future<Output: TaskOutput> + Send + 'static,
+    ) -> Pid {
         let node = self.node();
         let server = self.pid();
         let work = in_task(work);
         let (go, gate) = oneshot::channel();
-        let unfinished = self.pending_work().tasks.count_unfinished();
-        let run = async move {
-            let mut reason = ExitReason::Normal;
-            if gate.await.is_ok() {
-                reason = work.await.into_exit_reason();
-                report_if_failed(server, &reason);
-            }
-            unfinished.fetch_sub(1, Ordering::Relaxed);
-            reason
-        };
+        let owner = self.lazy_work().downgrade();
 
-        // The link only makes the server the parent, so that the task pauses with it.
-        let options = SpawnOptions::default().link(server);
+        let options = SpawnOptions::default().unlinked_child_of(server);
         let task = node.spawn::<(), _, _>(options, |mut mailbox| async move {
+            let task = mailbox.pid();
+            let run = async move {
+                let mut reason = ExitReason::Normal;
+                let has_run = gate.await.is_ok();
+                if has_run {
+                    reason = work.await.into_exit_reason();
+                    report_if_failed(server, &reason);
+                }
+                if let Some(owner) = owner.upgrade() {
+                    owner.tasks.finish(task, has_run);
+                }
+                reason
+            };
             tokio::select! {
                 biased;
                 reason = stop_asked(&mut mailbox) => reason,
                 reason = run => reason,
             }
         });
-        node.unlink(task.pid(), server);
         let work = self.active_work();
         let origin = work.begin_task(self.last_message());
-        work.tasks.add(node, task.pid(), origin);
+        work.tasks.add(node, task.pid(), origin, kind);
 
         let begin = move || {
             // This only fails if the task has been ended.
@@ -127,9 +134,9 @@ struct State {
     /// blocking server can still be in a handler.
     tasks: Option<Vec<OwnTask>>,
     /// The number of tasks whose work has not returned, even if they have ended.
-    unfinished: Option<Arc<AtomicUsize>>,
+    unfinished: usize,
     /// The tasks whose results the server still wants.
-    awaited: SortedMap<Pid, Origin>,
+    awaited: SortedMap<Pid, Awaited>,
     /// Whether the server waits for events of its own.
     has_events: bool,
 }
@@ -139,6 +146,13 @@ struct OwnTask {
     pid: Pid,
     origin: Origin,
     kind: TaskKind,
+}
+
+struct Awaited {
+    origin: Origin,
+    /// Whether the result is in the mailbox. The task counts as running until the server takes it,
+    /// so that a durable entity is active if it moves.
+    is_posted: bool,
 }
 
 /// The method that has started a task.
@@ -153,7 +167,7 @@ impl Default for OwnTasks {
     fn default() -> Self {
         Self(Mutex::new(State {
             tasks: Some(Vec::new()),
-            unfinished: None,
+            unfinished: 0,
             awaited: SortedMap::new(),
             has_events: false,
         }))
@@ -173,13 +187,13 @@ impl OwnTasks {
     pub(crate) fn activity(&self, node: &LocalNode, cause: Cause) -> Activity {
         let state = self.0.lock();
         // A lost fence ends a server and its tasks together, and a task can be the first to end.
-        let has_lost_work = cause == Cause::Killed
-            && (state.unfinished.as_ref()).is_some_and(|count| count.load(Ordering::Relaxed) > 0);
+        let has_lost_work = cause == Cause::Killed && state.unfinished > 0;
+        let is_running = |task: &OwnTask| is_running(node, task.pid, &state.awaited);
         match state.tasks.as_deref() {
             Some(_) if state.has_events => Activity::Active,
             None | Some([]) => Activity::Idle,
             Some(_) if has_lost_work => Activity::Active,
-            Some(tasks) if tasks.iter().any(|task| node.is_alive(task.pid)) => Activity::Active,
+            Some(tasks) if tasks.iter().any(is_running) => Activity::Active,
             Some(_) => Activity::HadTasks,
         }
     }
@@ -189,21 +203,9 @@ impl OwnTasks {
         self.0.lock().has_events = true;
     }
 
-    /// Sets the kind of the task that was just added.
-    pub(super) fn set_kind(&self, task: Pid, kind: TaskKind) {
-        let state = &mut *self.0.lock();
-        let mut tasks = state.tasks.iter_mut().flatten();
-        if let Some(own) = tasks.rfind(|own| own.pid == task) {
-            own.kind = kind;
-            if kind == TaskKind::CastWhen {
-                state.awaited.insert(task, own.origin);
-            }
-        }
-    }
-
     /// Stops waiting for the result of `task`. Returns its origin, if the result was awaited.
     pub(crate) fn forget_result(&self, task: Pid) -> Option<Origin> {
-        self.0.lock().awaited.remove(&task)
+        Some(self.0.lock().awaited.remove(&task)?.origin)
     }
 
     /// Returns the tasks that still owe a result, in order.
@@ -216,7 +218,8 @@ impl OwnTasks {
         let state = self.0.lock();
         let awaited = state.awaited.iter();
         awaited
-            .filter(|(task, origin)| **origin == Origin::Request && node.is_alive(**task))
+            .filter(|(_, result)| result.origin == Origin::Request)
+            .filter(|(task, _)| is_running(node, **task, &state.awaited))
             .count()
     }
 
@@ -236,26 +239,37 @@ impl OwnTasks {
         state.tasks.iter().flatten().rev().any(is_open)
     }
 
-    /// Counts a new task as unfinished, and returns the count.
-    fn count_unfinished(&self) -> Arc<AtomicUsize> {
-        let unfinished = Arc::clone(self.0.lock().unfinished.get_or_insert_default());
-        unfinished.fetch_add(1, Ordering::Relaxed);
-        unfinished
-    }
-
-    fn add(&self, node: &LocalNode, pid: Pid, origin: Origin) {
+    fn add(&self, node: &LocalNode, pid: Pid, origin: Origin, kind: TaskKind) {
         let state = &mut *self.0.lock();
+        state.unfinished += 1;
         let Some(tasks) = &mut state.tasks else {
             return node.end_process(pid, ExitReason::Shutdown);
         };
         if tasks.len() == tasks.capacity() {
-            tasks.retain(|task| node.is_alive(task.pid));
-            state.awaited.retain(|task, _| node.is_alive(*task));
+            tasks.retain(|task| {
+                let is_kept = is_running(node, task.pid, &state.awaited);
+                if !is_kept {
+                    state.awaited.remove(&task.pid);
+                }
+                is_kept
+            });
             // The next search for ended tasks comes after as many new ones as are running.
             tasks.reserve(tasks.len());
         }
-        let kind = TaskKind::Spawn;
         tasks.push(OwnTask { pid, origin, kind });
+        if kind == TaskKind::CastWhen {
+            let is_posted = false;
+            state.awaited.insert(pid, Awaited { origin, is_posted });
+        }
+    }
+
+    /// Records that `task` is about to end. If its work `has_run`, any result is in the mailbox.
+    fn finish(&self, task: Pid, has_run: bool) {
+        let mut state = self.0.lock();
+        state.unfinished -= 1;
+        if let Some(result) = state.awaited.get_mut(&task) {
+            result.is_posted = has_run;
+        }
     }
 }
 
@@ -268,8 +282,12 @@ impl State {
         };
         is_wanted
             && (task.origin != Origin::Start || included.binary_search(&task.pid).is_ok())
-            && node.is_alive(task.pid)
+            && is_running(node, task.pid, &self.awaited)
     }
+}
+
+fn is_running(node: &LocalNode, task: Pid, awaited: &SortedMap<Pid, Awaited>) -> bool {
+    node.is_alive(task) || awaited.get(&task).is_some_and(|result| result.is_posted)
 }
 
 fn report_if_failed(server: Pid, reason: &ExitReason) {

@@ -1,9 +1,10 @@
 //! Tasks whose result is a cast that ends with their server.
 
+use std::sync::Arc;
+
 use noex_core::mailbox::Info;
 use noex_core::process::current_pid;
-use noex_core::{LocalNode, Pid, TraceContext};
-use tokio::sync::oneshot;
+use noex_core::{Pid, TraceContext};
 
 use super::own_tasks::TaskKind;
 use crate::context::pending_work::Message;
@@ -76,29 +77,12 @@ impl<S: GenServer> Context<S> {
     /// # }
     /// ```
     pub fn cast_when(&self, work: impl Future<Output = S::Cast> + Send + 'static) -> Pid {
-        let node = self.node().clone();
-        let server = self.pid();
-        let task = self.spawn(async move {
+        let server = Arc::clone(self.process());
+        self.spawn_as(TaskKind::CastWhen, async move {
             let cast = Message::cast::<S>(work.await);
-            hand_over(&node, server, cast).await;
-        });
-        self.pending_work().tasks.set_kind(task, TaskKind::CastWhen);
-        task
+            server.post(TaskResult::info(cast));
+        })
     }
-}
-
-/// Posts the result of the current task, and waits until the server has taken it.
-async fn hand_over(node: &LocalNode, server: Pid, cast: Message) {
-    let (until_taken, taken) = oneshot::channel();
-    let result = TaskResult {
-        task: current_pid().expect("a task is a process"),
-        cast,
-        trace: TraceContext::current(),
-        _until_taken: until_taken,
-    };
-    node.post(server, Info::Other(Box::new(result)));
-    // The task lives until then, so that a durable entity counts as active if it moves.
-    let _dropped: Result<(), _> = taken.await;
 }
 
 /// The result of a task, in the mailbox of its server.
@@ -106,5 +90,15 @@ pub(crate) struct TaskResult {
     pub(crate) task: Pid,
     pub(crate) cast: Message,
     pub(crate) trace: Option<TraceContext>,
-    _until_taken: oneshot::Sender<()>,
+}
+
+impl TaskResult {
+    /// Returns the item that delivers `cast` as the result of the current task.
+    fn info(cast: Message) -> Info {
+        Info::Other(Box::new(Self {
+            task: current_pid().expect("a task is a process"),
+            cast,
+            trace: TraceContext::current(),
+        }))
+    }
 }
