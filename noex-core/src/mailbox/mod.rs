@@ -50,6 +50,8 @@ pub use line::Line;
 pub use overload::{Overload, RefusableKind};
 #[doc(hidden)]
 pub use pool_lag::PoolLag;
+#[doc(hidden)]
+pub use pool_worker::PoolTurn;
 pub use queue::Overflow;
 pub use queue::{CAPACITY_DEFAULT, Mailbox, PushError};
 

@@ -18,7 +18,24 @@ pub(super) struct PoolWorker {
     pub(super) is_watched: bool,
     /// Woken when the receiver goes to sleep, or the mailbox is sealed.
     pub(super) watcher: Option<Waker>,
-    turns: usize,
+    turn: PoolTurn,
+}
+
+/// Where the next search for the least busy worker of a pool begins.
+#[doc(hidden)]
+#[derive(Debug, Default, Clone, Copy)]
+#[non_exhaustive]
+pub struct PoolTurn {
+    pub number: usize,
+    /// Whether the last search has found no idle worker.
+    pub is_saturated: bool,
+}
+
+impl PoolTurn {
+    /// Passes over `count` workers.
+    pub const fn advance(&mut self, count: usize) {
+        self.number = self.number.wrapping_add(count);
+    }
 }
 
 impl<M> Mailbox<M> {
@@ -67,19 +84,18 @@ impl AnyMailbox<'_> {
 }
 
 impl LocalNode {
-    /// Adds `count` to a counter that belongs to the process `pid`, and returns its previous value.
-    /// All senders to a pool take turns by the counter of one worker.
+    /// Changes the turn that is kept in the process `pid`, and returns its previous value. All
+    /// senders to a pool share the turn of one worker. `change` runs under the lock of its mailbox.
     #[doc(hidden)]
-    #[must_use]
-    pub fn add_turns(&self, pid: Pid, count: usize) -> usize {
+    pub fn change_turn(&self, pid: Pid, change: &dyn Fn(&mut PoolTurn)) -> PoolTurn {
         let Some(process) = self.process(pid) else {
-            return 0;
+            return PoolTurn::default();
         };
         let mailbox = process.mailbox();
         let mut locked = mailbox.locked.lock();
-        let turns = &mut locked.state.extras().pool_worker.turns;
-        let turn = *turns;
-        *turns = turn.wrapping_add(count);
-        turn
+        let turn = &mut locked.state.extras().pool_worker.turn;
+        let previous = *turn;
+        change(turn);
+        previous
     }
 }

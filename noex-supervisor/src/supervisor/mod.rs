@@ -19,6 +19,7 @@ mod server;
 mod error;
 mod dynamic;
 mod partition;
+mod least_busy;
 mod next_free;
 mod pool_queue;
 pub(crate) mod pool_backlog;

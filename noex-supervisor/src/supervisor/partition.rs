@@ -12,6 +12,7 @@ use serde::Serialize;
 
 use super::child_spec::ChildSpec;
 use super::dynamic::DynamicSupervisorClient;
+use super::least_busy::{choose, mix};
 use super::next_free::NextFree;
 use super::server::{Supervisor, SupervisorBuilder};
 
@@ -191,7 +192,10 @@ impl PartitionSupervisor {
     /// message is sent between the calls. Partitions that are being restarted are skipped, unless
     /// all of them are being restarted.
     ///
-    /// The search ends at the first idle partition. If none is idle, it looks at all of them.
+    /// The search ends at the first idle partition. If none is idle, it looks at all of them. A pool
+    /// of more than eight partitions then only compares four running ones for each message, the next
+    /// in turn and three at random, until one of those is idle. So the choice costs the same in a
+    /// busy pool of any size, and the mailboxes stay about equally long.
     ///
     /// Like [`of`](Self::of), this method returns an address, not a pid. The address always refers
     /// to the same partition, and stays valid when the partition is restarted.
@@ -229,19 +233,23 @@ impl PartitionSupervisor {
         let Some(keeper) = self.partitions.iter().find_map(|name| node.whereis(name)) else {
             return &self.partitions[0];
         };
-        let count = self.partitions.len();
         // Advance before the search, so that concurrent senders begin at different partitions.
-        let first = node.add_turns(keeper, usize::from(turn == Turn::Take)) % count;
-        let name_after = |skipped: usize| &self.partitions[(first + skipped) % count];
-
-        let loads = (0..count).map(|skipped| load_of(node, name_after(skipped)));
-        let Some(skipped) = place_of_least(loads) else {
+        let begin = node.change_turn(keeper, &|next| {
+            next.advance(usize::from(turn == Turn::Take));
+        });
+        let load_of = |number: usize| load_of(node, &self.partitions[number]);
+        let Some(choice) = choose(begin, self.partitions.len(), load_of) else {
             return &self.partitions[0];
         };
-        if turn == Turn::Take && skipped > 0 {
-            let _previous = node.add_turns(keeper, skipped);
+
+        let is_saturated = !choice.is_idle;
+        if turn == Turn::Take && (choice.skipped > 0 || is_saturated != begin.is_saturated) {
+            node.change_turn(keeper, &|next| {
+                next.advance(choice.skipped);
+                next.is_saturated = is_saturated;
+            });
         }
-        name_after(skipped)
+        &self.partitions[choice.worker]
     }
 }
 
@@ -259,23 +267,6 @@ fn load_of(node: &LocalNode, name: &str) -> Option<usize> {
         (Status::Handling, mailbox) => Some(1 + mailbox.len),
         _takes_no_messages => None,
     }
-}
-
-/// Returns the place of the first of the least `loads`. Reads no further than an idle partition.
-fn place_of_least(loads: impl Iterator<Item = Option<usize>>) -> Option<usize> {
-    let mut least_place = None;
-    let mut least_load = usize::MAX;
-    for (place, load) in loads.enumerate() {
-        match load {
-            Some(0) => return Some(place),
-            Some(load) if load < least_load => {
-                least_place = Some(place);
-                least_load = load;
-            }
-            Some(_) | None => {}
-        }
-    }
-    least_place
 }
 
 /// Makes the pool the target of a protocol's reference, as in `SinkRef::at(pool.clone())`.
@@ -297,16 +288,13 @@ impl Whereis for PartitionSupervisor {
     }
 }
 
-/// Returns the FNV-1a hash, followed by the finalizer of SplitMix64, in which each input bit
-/// affects all output bits. This function must never change, because nodes that run different
-/// versions must choose the same partition for a key.
+/// Returns the FNV-1a hash, with its bits [mixed](mix). This function must never change, because
+/// nodes that run different versions must choose the same partition for a key.
 fn hash(bytes: &[u8]) -> u64 {
     let hash = bytes.iter().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
         (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
     });
-    let hash = (hash ^ (hash >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let hash = (hash ^ (hash >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    hash ^ (hash >> 31)
+    mix(hash)
 }
 
 /// The address of one partition, for calls and casts. Created by [`PartitionSupervisor::of`].
@@ -369,20 +357,6 @@ mod tests {
             .collect();
         assert_eq!(names, ["p.0", "p.1", "p.0", "p.2"]);
         assert_eq!(four().of("alice"), four().of(&"alice".to_owned()));
-    }
-
-    #[test]
-    fn the_search_for_the_least_busy_partition_ends_at_an_idle_one() {
-        let mut loads = [Some(2), None, Some(0), Some(0), Some(1)].into_iter();
-        assert_eq!(place_of_least(&mut loads), Some(2));
-        assert_eq!(loads.len(), 2);
-    }
-
-    #[test]
-    fn without_an_idle_partition_the_first_of_the_least_busy_is_chosen() {
-        let loads = [Some(2), None, Some(1), Some(1)];
-        assert_eq!(place_of_least(loads.into_iter()), Some(2));
-        assert_eq!(place_of_least([None, None].into_iter()), None);
     }
 
     #[test]

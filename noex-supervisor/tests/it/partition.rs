@@ -152,3 +152,24 @@ fn there_are_as_many_partitions_as_cores() {
         cores.get()
     );
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn any_spreads_messages_over_a_large_pool_in_which_no_partition_is_idle() {
+    let node = LocalNode::start("a@127.0.0.1:4369".parse().unwrap());
+    let _inside = node.enter();
+    let workers = partitions(64);
+    workers.builder(Worker::start).start().await.unwrap();
+    let pids = Vec::from_iter(workers.iter().map(|worker| worker.whereis(&node).unwrap()));
+    for pid in &pids[..32] {
+        node.suspend(*pid);
+    }
+
+    // No worker runs before this task waits.
+    for _ in 0..32 * 20 {
+        Worker::cast(workers.any(), ()).unwrap();
+    }
+    let lengths = Vec::from_iter(pids.iter().map(|pid| node.load_of(*pid).unwrap().1.len));
+    assert_eq!(lengths[..32], [0; 32]);
+    let is_balanced = lengths[32..].iter().all(|len| (15..=23).contains(len));
+    assert!(is_balanced, "{lengths:?}");
+}
