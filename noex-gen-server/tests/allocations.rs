@@ -11,6 +11,7 @@ use allocation_counter::measure;
 use futures_core::Stream;
 use noex_core::mailbox::Info;
 use noex_core::{ExitReason, LocalNode, ReplyTo};
+use noex_gen_server::task::Task;
 use noex_gen_server::{Context, Flow, GenServer, HasEvents, OwnEvents, ServerRef};
 use tokio::runtime::{Builder, Runtime};
 
@@ -99,6 +100,15 @@ fn a_server_needs_three_allocations_with_464_bytes() {
     let (count, bytes) = least.unwrap();
     assert!(count == 3 && bytes <= 464, "{count} with {bytes} bytes");
     drop(counter);
+}
+
+/// These are for the process, its future, tokio's task and the channel for the value.
+#[test]
+fn a_task_needs_four_allocations() {
+    let (runtime, _counter) = setting();
+    let run = || runtime.block_on(async { Task::spawn(async { 1 }).await.unwrap() });
+    let counts = (0..16).map(|_| measure(|| assert_eq!(run(), 1)).count_total);
+    assert_eq!(counts.min(), Some(4));
 }
 
 /// Has as many events as its last call has asked for, and then replies.

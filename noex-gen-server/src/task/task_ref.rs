@@ -4,13 +4,14 @@ use std::fmt;
 use std::future::Future;
 use std::num::NonZeroUsize;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use noex_core::call::deadline_after;
 use noex_core::mailbox::{Incoming, Info};
 use noex_core::node::Ended;
-use noex_core::process::{Receiver, SpawnOptions, current_pid};
+use noex_core::process::{Process, Receiver, SpawnOptions, current_pid};
 use noex_core::trace::in_task;
 use noex_core::{ExitReason, LocalNode, Pid, runtime};
 use tokio::sync::oneshot;
@@ -154,12 +155,19 @@ struct Links {
 /// Dropping the handle does not affect the task. Use [`shutdown`](Self::shutdown) to stop it.
 #[must_use = "the value of a task is lost unless it is awaited; use `drop` to ignore it"]
 pub struct TaskRef<T> {
-    node: LocalNode,
     pid: Pid,
+    process: Arc<Process<()>>,
     /// The process that waits for the value, if it is linked to the task.
     caller: Option<Pid>,
-    value: Option<oneshot::Receiver<T>>,
-    ended: Option<Ended>,
+    awaited: Awaited<T>,
+}
+
+/// What a [`TaskRef`] waits for: `Value ─► Nothing`, or `Value ─► End ─► Nothing` if the task
+/// exits without a value.
+enum Awaited<T> {
+    Value(oneshot::Receiver<T>),
+    End(Ended),
+    Nothing,
 }
 
 impl<T: Send + 'static> TaskRef<T> {
@@ -168,34 +176,25 @@ impl<T: Send + 'static> TaskRef<T> {
         F: Future<Output = T> + Send + 'static,
     {
         let (tx, value) = oneshot::channel();
-        let (go, gate) = oneshot::channel();
         let mut options = SpawnOptions::default();
         let Links { parent, caller } = links;
         options.link = parent.or(caller);
 
-        let process = node.spawn::<(), _, _>(options, |mailbox| async move {
-            // Wait until `go` is dropped. The task must not end before its links and monitors
-            // exist, because they report its end.
-            let _opened: Result<(), _> = gate.await;
-            compute(mailbox, future, tx).await
+        let process = node.spawn(options, |mailbox| {
+            // The task does not run yet, so it can't end before it has this link.
+            if parent.is_some()
+                && let Some(caller) = caller
+            {
+                // If the caller has already ended, this ends the task as well.
+                node.link(mailbox.pid(), caller);
+            }
+            compute(mailbox, future, tx)
         });
-
-        let pid = process.pid();
-        if parent.is_some()
-            && let Some(caller) = caller
-        {
-            // If the caller has already ended, this ends the task as well.
-            node.link(pid, caller);
-        }
-        let ended = Some(node.ended(pid));
-        drop(go);
-
         Self {
-            node: node.clone(),
-            pid,
+            pid: process.pid(),
+            process,
             caller,
-            value: Some(value),
-            ended,
+            awaited: Awaited::Value(value),
         }
     }
 
@@ -219,7 +218,7 @@ impl<T: Send + 'static> TaskRef<T> {
     pub async fn shutdown(mut self, timeout: Duration) -> Option<Result<T, ExitReason>> {
         self.unlink();
         // The value arrives shortly before the task ends, so wait for the end separately.
-        let ended = self.node.ended(self.pid);
+        let ended = self.process.ended();
         let mut outcome = self.yield_for(Duration::ZERO).await;
         if outcome.is_none() {
             self.exit(ExitReason::Shutdown);
@@ -271,7 +270,7 @@ impl<T> TaskRef<T> {
 
     /// Kills the task without affecting the process that is linked to it.
     pub(super) fn kill(&mut self) {
-        if self.value.is_some() {
+        if matches!(self.awaited, Awaited::Value(_)) {
             self.unlink();
             self.exit(ExitReason::Killed);
         }
@@ -279,12 +278,12 @@ impl<T> TaskRef<T> {
 
     fn unlink(&mut self) {
         if let Some(caller) = self.caller.take() {
-            self.node.unlink(caller, self.pid);
+            self.process.node().unlink(caller, self.pid);
         }
     }
 
     fn exit(&self, reason: ExitReason) {
-        let node = &self.node;
+        let node = self.process.node();
         let pid = self.pid;
         if let Err(error) = node.exit(node.pid(), pid, reason) {
             noex_core::debug!(%pid, %error, "could not send an exit signal to a task");
@@ -295,7 +294,7 @@ impl<T> TaskRef<T> {
 impl<T> TaskRef<T> {
     /// Waits until `deadline` for the task's result.
     pub(super) async fn yield_until(&mut self, deadline: Instant) -> Option<Result<T, ExitReason>> {
-        let node = self.node.clone();
+        let node = self.process.node().clone();
         let waiting = runtime::lend(|| Some(node), || timeout_at(deadline, self));
         waiting.await.ok()
     }
@@ -305,19 +304,18 @@ impl<T> Future for TaskRef<T> {
     type Output = Result<T, ExitReason>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        if let Some(value) = &mut self.value {
-            let value = ready!(Pin::new(value).poll(cx));
-            self.value = None;
-            if let Ok(value) = value {
-                self.ended = None;
+        if let Awaited::Value(value) = &mut self.awaited {
+            if let Ok(value) = ready!(Pin::new(value).poll(cx)) {
+                self.awaited = Awaited::Nothing;
                 return Poll::Ready(Ok(value));
             }
+            self.awaited = Awaited::End(self.process.ended());
         }
-        let Some(ended) = &mut self.ended else {
+        let Awaited::End(ended) = &mut self.awaited else {
             return Poll::Ready(Err(ExitReason::NoProcess));
         };
         let reason = ready!(Pin::new(ended).poll(cx));
-        self.ended = None;
+        self.awaited = Awaited::Nothing;
         Poll::Ready(Err(reason))
     }
 }
