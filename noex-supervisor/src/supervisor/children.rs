@@ -1,6 +1,7 @@
 //! Pure: the children of a supervisor, in the order in which they were added.
 
 use std::collections::BTreeMap;
+use std::fmt::Write;
 use std::sync::Arc;
 
 use noex_core::Pid;
@@ -157,7 +158,10 @@ impl Children {
 
     /// Appends a child, and makes its id unique by adding a number to it. Returns the new id.
     pub(super) fn add_numbered(&mut self, mut spec: ChildSpec) -> ChildId {
-        spec.id = format!("{}.{}", spec.id, self.next_index).into();
+        let mut id = String::with_capacity(spec.id.len() + ".18446744073709551615".len());
+        id.push_str(&spec.id);
+        write!(id, ".{}", self.next_index).expect("a string takes any text");
+        spec.id = id.into();
         let id = Arc::clone(&spec.id);
         self.push(spec);
         id
@@ -165,8 +169,7 @@ impl Children {
 
     /// Returns the only index that the child `id` can have. Another child may have it instead.
     fn index_of(&self, id: &str) -> Option<u64> {
-        let number = || id.rsplit_once('.')?.1.parse().ok();
-        self.by_id.get(id).copied().or_else(number)
+        self.by_id.get(id).copied().or_else(|| number_in(id))
     }
 
     pub(super) fn remove(&mut self, id: &str) {
@@ -290,4 +293,20 @@ impl Children {
             workers: self.by_index.len() - self.supervisors,
         }
     }
+}
+
+/// Returns the number after the last dot of `id`. The result for a number that no child has is
+/// arbitrary. Each start and exit of a dynamic child needs this many times.
+fn number_in(id: &str) -> Option<u64> {
+    let mut number = 0_u64;
+    let mut place = 1_u64;
+    for byte in id.bytes().rev() {
+        if byte == b'.' {
+            return Some(number);
+        }
+        let digit = u64::from(byte.wrapping_sub(b'0'));
+        number = number.wrapping_add(digit.wrapping_mul(place));
+        place = place.wrapping_mul(10);
+    }
+    None
 }
