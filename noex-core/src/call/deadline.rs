@@ -171,12 +171,17 @@ impl Deadlines {
 
     /// Returns `false` if the call has timed out. In this case, wakes its caller without waiting
     /// for the sweep.
+    #[inline]
     pub(super) fn check(&self, cell: &'static ReplyCell, generation: Generation) -> bool {
         // Most calls have no deadline yet, so there is no need to read the clock.
-        let is_over = match cell.expiry() {
-            Expiry::NotStarted(_) => false,
-            Expiry::At(nanos) => Instant::now() >= self.instant_of(nanos),
-        };
+        match cell.expiry() {
+            Expiry::NotStarted(_) => true,
+            Expiry::At(nanos) => self.check_clock(cell, generation, nanos),
+        }
+    }
+
+    fn check_clock(&self, cell: &'static ReplyCell, generation: Generation, at: u64) -> bool {
+        let is_over = Instant::now() >= self.instant_of(at);
         // If the cell has been reused, the checked call is already over and `expire` does nothing.
         if is_over {
             cell.expire(generation);

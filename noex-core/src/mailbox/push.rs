@@ -414,7 +414,9 @@ impl Header {
     /// Increases `encoded_bytes` by the size of an item that is about to be queued.
     pub(super) fn charge(&self, item: ItemRef<'_>) {
         let size = saturating_u32(item.encoded_size());
-        self.encoded_bytes.fetch_add(size, Ordering::Relaxed);
+        if size > 0 {
+            self.encoded_bytes.fetch_add(size, Ordering::Relaxed);
+        }
     }
 
     /// Records that the queue has grown to `queued` items. Returns `true` if the process must be

@@ -269,7 +269,9 @@ impl Header {
     pub(crate) fn release(&self, taken: ItemRef<'_>) {
         if !matches!(taken, ItemRef::Message) {
             let size = saturating_u32(taken.encoded_size());
-            self.encoded_bytes.fetch_sub(size, Ordering::Relaxed);
+            if size > 0 {
+                self.encoded_bytes.fetch_sub(size, Ordering::Relaxed);
+            }
         }
     }
 

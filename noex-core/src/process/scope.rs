@@ -85,6 +85,7 @@ impl Scope {
 
     /// Swaps this scope with the current one of the thread. Returns the number of reply handles in
     /// `unanswered`.
+    #[inline]
     fn swap(&mut self) -> usize {
         if matches!(self, Self::Entered(_)) {
             Entered::prune(self);
@@ -97,6 +98,7 @@ impl Scope {
 
     /// Runs `work` in this scope. Also returns the reply handles that `work` dropped without a
     /// reply. A node that `work` leaves entered is left, so that a process stays itself.
+    #[inline]
     pub(crate) fn run<T>(&mut self, work: impl FnOnce() -> T) -> (T, Option<Vec<Unanswered>>) {
         let before = self.swap();
         let tasks = ForeignTasks::before_poll();
