@@ -286,6 +286,8 @@ impl Shell {
     }
 
     /// Performs outputs until the machine has none, and no start or stop is in progress.
+    ///
+    /// The waits are boxed, because this future is moved several times for each request and exit.
     async fn perform(&mut self) -> Outcome {
         let mut outcome = Outcome::default();
         // The starts and stops that have to wait, the innermost last.
@@ -298,7 +300,6 @@ impl Shell {
                     break;
                 }
                 self.fail_blocking_calls(&mut checks);
-                // The box keeps this rare wait out of the future of each request.
                 Box::pin(self.wait(&mut waiting)).await;
                 continue;
             };
@@ -338,7 +339,7 @@ impl Shell {
                         waiting.push(self.stop_kept(child, pid, shutdown, mail));
                         continue;
                     }
-                    stop_child(&self.node, self.pid, pid, shutdown).await;
+                    Box::pin(stop_child(&self.node, self.pid, pid, shutdown)).await;
                     Input::Stopped
                 }
                 Output::StopAll(mut children) => {
@@ -352,9 +353,9 @@ impl Shell {
                     }
                     let kept = self.kept_by_pid();
                     let request = |pid| kept.get(&pid).is_some_and(drain);
-                    stop_children_with(&self.node, self.pid, children, &request).await;
+                    Box::pin(stop_children_with(&self.node, self.pid, children, &request)).await;
                     while let Some((_, termination)) = self.terminations.pop_first() {
-                        termination.wait().await;
+                        Box::pin(termination.wait()).await;
                     }
                     let unfinished = self.close_finished_mailboxes();
                     Input::StoppedAll { unfinished }
