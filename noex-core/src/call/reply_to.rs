@@ -206,20 +206,16 @@ impl Drop for HeldReplier {
 }
 
 fn encode_checked<R: Wire>(reply: &R) -> Result<Bytes, CallError> {
-    let encoded = codec::encode_state_within(reply, effects::COPIED_REPLY_SIZE_MAX);
-    checked(encoded, codec::check_state::<R>)
+    let limit = effects::COPIED_REPLY_SIZE_MAX;
+    checked(codec::encode_to_store(reply, limit, None))
 }
 
-fn checked(
-    encoded: Result<Bytes, CallError>,
-    check: fn(&[u8]) -> Result<(), CallError>,
-) -> Result<Bytes, CallError> {
-    let bytes = encoded.map_err(|error| match error {
+fn checked(encoded: Result<codec::Unchecked, CallError>) -> Result<Bytes, CallError> {
+    let encoded = encoded.map_err(|error| match error {
         CallError::TooLarge { size, limit } => CallError::reply_too_large(size, limit),
         other => other,
     })?;
-    check(&bytes)?;
-    Ok(bytes)
+    encoded.check()
 }
 
 /// Holds the reply to the [copied call](effects::copied_call), and leaves the copy.

@@ -47,8 +47,11 @@ pub use payload::{
     Wire, decode_value, encode, encode_into, encode_value, encode_value_within, encode_within,
 };
 pub use preserve::{Preserved, preserve};
+pub use round_trip::findings::StateHasher;
 pub use shared_bytes::Bytes;
-pub use state::{check_state, decode_state, encode_state, encode_state_within};
+pub use state::{
+    Unchecked, check_state, decode_state, encode_state, encode_state_within, encode_to_store,
+};
 pub use tree::{Tree, with_field};
 pub use untyped::{FromPart, Part, read_untyped};
 

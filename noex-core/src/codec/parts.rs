@@ -83,6 +83,19 @@ impl<const INLINE: usize> Payload<INLINE> {
         }
     }
 
+    /// Makes one part of all parts, and returns it.
+    pub(super) fn join(&mut self) -> &[u8] {
+        if let Parts::Shared(parts) = &mut self.0
+            && parts.len() > 1
+        {
+            *parts = vec![parts.concat().into()];
+        }
+        match self.parts() {
+            (_, [only, ..]) => only,
+            (copied, []) => copied,
+        }
+    }
+
     /// Returns the size in bytes.
     #[must_use]
     #[inline]

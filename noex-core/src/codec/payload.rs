@@ -12,6 +12,7 @@ use super::msgpack::encoder::Encoder;
 use super::msgpack::form::Form;
 use super::msgpack::token::Reader;
 use super::parts::Payload;
+use super::round_trip::findings::Findings;
 use super::round_trip::leads::Lead;
 use super::round_trip::trial::{self, Refusal};
 use super::scope;
@@ -152,7 +153,14 @@ fn write_message(
     copy: Copier,
     limit: SizeLimit,
 ) -> Result<(), Refusal> {
-    write_value(payload, value, scope::repeat_handles, Some(copy), limit)
+    write_value(
+        payload,
+        value,
+        scope::repeat_handles,
+        Some(copy),
+        limit,
+        None,
+    )
 }
 
 #[cfg_attr(not(debug_assertions), inline(always))]
@@ -205,7 +213,14 @@ fn announce_erased_reply(reply: &dyn Value) {
 
 fn encode_compact(value: &dyn Value, limit: usize) -> Result<Bytes, CallError> {
     let mut payload = Payload::EMPTY;
-    match write_value(&mut payload, value, || {}, None, SizeLimit::Bytes(limit)) {
+    match write_value(
+        &mut payload,
+        value,
+        || {},
+        None,
+        SizeLimit::Bytes(limit),
+        None,
+    ) {
         Ok(()) | Err(Refusal::Unknown) => bytes_within(payload, limit),
         Err(Refusal::TooLarge(excess)) => Err(excess.into()),
         Err(Refusal::Unwritable(cause) | Refusal::Unreadable(cause)) => {
@@ -234,6 +249,7 @@ pub(super) fn write_value(
     before_repeat: fn(),
     copy: Option<Copier>,
     limit: SizeLimit,
+    findings: Option<&mut Findings<'_>>,
 ) -> Result<(), Refusal> {
     let write = |out: &mut Encoder| out.write(value);
     let mut encoder = Encoder::new(Form::Compact, limit);
@@ -243,7 +259,7 @@ pub(super) fn write_value(
         let copy = copy.filter(|_| encoder.doubts().open > 0);
         drop(encoder);
         return match copy {
-            Some(copy) => write_if_shorter(payload, value, before_repeat, copy, excess),
+            Some(copy) => write_if_shorter(payload, value, before_repeat, copy, excess, findings),
             None => Err(Refusal::TooLarge(excess)),
         };
     }
@@ -264,7 +280,7 @@ pub(super) fn write_value(
         return Ok(());
     }
 
-    trial::settle(payload, &encoder, &write, before_repeat, copy)
+    trial::settle(payload, &encoder, &write, before_repeat, copy, findings)
 }
 
 /// Writes a value whose compact form is too large, if it may need a form that is not. For example,
@@ -276,13 +292,21 @@ fn write_if_shorter(
     before_repeat: fn(),
     copy: Copier,
     excess: Excess,
+    findings: Option<&mut Findings<'_>>,
 ) -> Result<(), Refusal> {
     before_repeat();
     if !trial::fits_if_marked(&|out| out.write(value), SizeLimit::Bytes(excess.limit)) {
         return Err(Refusal::TooLarge(excess));
     }
     before_repeat();
-    write_value(payload, value, before_repeat, Some(copy), SizeLimit::NONE)
+    write_value(
+        payload,
+        value,
+        before_repeat,
+        Some(copy),
+        SizeLimit::NONE,
+        findings,
+    )
 }
 
 /// Decodes a `T`, and takes its reply handles out of `replies`.

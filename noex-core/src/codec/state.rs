@@ -9,7 +9,8 @@ use super::msgpack::decoder::Decoder;
 use super::msgpack::token::Reader;
 use super::parts::Payload;
 use super::payload::{Wire, read_with, write_value};
-use super::round_trip::trial::{Refusal, make_copy};
+use super::round_trip::findings::{Findings, StateHasher};
+use super::round_trip::trial::{self, Refusal};
 use super::scope;
 use super::size_limit::{SizeLimit, bytes_within};
 use crate::call::CallError;
@@ -22,7 +23,7 @@ use crate::process::drop_silently;
 /// # Errors
 /// [`CallError::Codec`] if the value can't be encoded, or if it would come back changed.
 pub fn encode_state<T: Wire>(value: &T) -> Result<Bytes, CallError> {
-    encode(value, lend_place::<T>, usize::MAX)
+    encode(value, lend_place::<T>, usize::MAX, None)
 }
 
 /// Like [`encode_state`], but stops if the value has more than `limit` bytes.
@@ -30,7 +31,62 @@ pub fn encode_state<T: Wire>(value: &T) -> Result<Bytes, CallError> {
 /// # Errors
 /// [`CallError::TooLarge`], or those of [`encode_state`].
 pub fn encode_state_within<T: Wire>(value: &T, limit: usize) -> Result<Bytes, CallError> {
-    encode(value, lend_place::<T>, limit)
+    encode(value, lend_place::<T>, limit, None)
+}
+
+/// Like [`encode_state_within`], for a value that is only stored if its own type can decode it.
+/// A `hasher` saves work on a state that has not changed.
+///
+/// # Errors
+/// The same as [`encode_state_within`].
+pub fn encode_to_store<T: Wire>(
+    value: &T,
+    limit: usize,
+    hasher: Option<&StateHasher>,
+) -> Result<Unchecked, CallError> {
+    encode_unchecked(value, lend_place::<T>, limit, hasher)
+}
+
+/// The result of [`encode_to_store`].
+#[derive(Debug)]
+pub struct Unchecked {
+    bytes: Bytes,
+    copy: Copier,
+    hash: Option<u64>,
+    is_decoded: bool,
+}
+
+impl Unchecked {
+    /// Returns the bytes after [`check_state`]. If the choice of their form has already decoded
+    /// them, they are not decoded again.
+    ///
+    /// # Errors
+    /// The same as [`check_state`].
+    pub fn check(self) -> Result<Bytes, CallError> {
+        if !self.is_decoded {
+            check(&self.bytes, self.copy)?;
+        }
+        Ok(self.bytes)
+    }
+
+    /// Returns the bytes without a check.
+    #[must_use]
+    pub fn into_bytes(self) -> Bytes {
+        self.bytes
+    }
+
+    /// Returns the bytes without a check.
+    #[must_use]
+    pub const fn bytes(&self) -> &Bytes {
+        &self.bytes
+    }
+
+    /// Returns the [hash](StateHasher::hash) of the bytes. If the encoding had a `hasher`, this must
+    /// be the same one.
+    #[must_use]
+    pub fn hash(&self, hasher: &StateHasher) -> u64 {
+        self.hash.unwrap_or_else(|| hasher.hash(&self.bytes))
+    }
 }
 
 /// Checks that the result of [`encode_state`] can be decoded as a `T`.
@@ -54,7 +110,28 @@ pub fn decode_state<T: Wire>(bytes: &[u8]) -> Result<T, CallError> {
     }
 }
 
-fn encode(value: &dyn Value, copy: Copier, limit: usize) -> Result<Bytes, CallError> {
+fn encode_unchecked(
+    value: &dyn Value,
+    copy: Copier,
+    limit: usize,
+    hasher: Option<&StateHasher>,
+) -> Result<Unchecked, CallError> {
+    let mut findings = Findings::new(hasher);
+    let bytes = encode(value, copy, limit, Some(&mut findings))?;
+    Ok(Unchecked {
+        bytes,
+        copy,
+        hash: findings.hash,
+        is_decoded: findings.is_decoded,
+    })
+}
+
+fn encode(
+    value: &dyn Value,
+    copy: Copier,
+    limit: usize,
+    findings: Option<&mut Findings<'_>>,
+) -> Result<Bytes, CallError> {
     let mut payload = Payload::EMPTY;
     match write_value(
         &mut payload,
@@ -62,6 +139,7 @@ fn encode(value: &dyn Value, copy: Copier, limit: usize) -> Result<Bytes, CallEr
         || {},
         Some(copy),
         SizeLimit::Bytes(limit),
+        findings,
     ) {
         Ok(()) | Err(Refusal::Unreadable(_) | Refusal::Unknown) => bytes_within(payload, limit),
         Err(Refusal::TooLarge(excess)) => Err(excess.into()),
@@ -70,10 +148,8 @@ fn encode(value: &dyn Value, copy: Copier, limit: usize) -> Result<Bytes, CallEr
 }
 
 fn check(bytes: &[u8], copy: Copier) -> Result<(), CallError> {
-    let input = Reader::new(bytes);
     offer_tasks_if_large(bytes.len());
-    let copied = make_copy(copy, &mut Decoder::new(input), &[], &mut |_, _| {});
-    copied.map_err(|error| CallError::Codec(error.describe_decoding(input).into()))
+    trial::check(copy, Reader::new(bytes), &[]).map_err(|cause| CallError::Codec(cause.into()))
 }
 
 fn decode(place: &mut dyn WirePlace, bytes: &[u8], copy: Copier) -> Result<(), CallError> {

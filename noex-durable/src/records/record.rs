@@ -2,7 +2,6 @@
 
 use std::any::Any;
 use std::fmt;
-use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll, ready};
@@ -10,6 +9,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use noex_core::call::{Inbound, ReplyAddress};
+use noex_core::codec::StateHasher;
 use noex_core::effects::{self, Effects};
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, ReplyTo, TimerRef, explorer, report, task};
 use noex_gen_server::Flow;
@@ -52,9 +52,7 @@ type Deadline<'a> = &'a dyn Fn() -> Option<Instant>;
 pub(crate) struct Record {
     pub(super) shared: Arc<Records>,
     pub(crate) effects: Arc<Effects>,
-    /// Hashes the encoded state to detect changes. Its key is random, so that an attacker can't
-    /// craft two states with the same hash.
-    hasher: RandomState,
+    hasher: StateHasher,
     state: Mutex<RecordState>,
     alarm_timer: Mutex<Option<TimerRef>>,
     /// Repeats a fact of the state, for the task that writes for all servers. A slow view holds the
@@ -86,7 +84,7 @@ impl Record {
         Arc::new_cyclic(|this| Self {
             shared,
             effects,
-            hasher: RandomState::new(),
+            hasher: StateHasher::default(),
             state: Mutex::new(RecordState::new(version)),
             alarm_timer: Mutex::new(None),
             is_refused: AtomicBool::new(false),
@@ -108,7 +106,7 @@ impl Record {
         loaded: &Loaded<dyn Storable>,
         alarm: Option<StoredTime>,
     ) {
-        let last_row = LastRow::loaded(stored, loaded, self.hasher.hash_one(&loaded.own));
+        let last_row = LastRow::loaded(stored, loaded, self.hasher.hash(&loaded.own));
         self.state.lock().handle_loaded(last_row, alarm);
         self.start_alarm_timer(alarm);
     }
@@ -251,8 +249,8 @@ impl Record {
     }
 
     fn snapshot<'a>(&self, value: &'a dyn Storable) -> Result<Snapshot<'a>, String> {
-        let data = value.encode_for_commit()?;
-        let hash = self.hasher.hash_one(&data);
+        let data = value.encode_for_commit(&self.hasher)?;
+        let hash = data.hash(&self.hasher);
         Ok(Snapshot { value, data, hash })
     }
 

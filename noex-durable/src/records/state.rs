@@ -12,7 +12,7 @@
 use std::mem;
 use std::sync::Arc;
 
-use bytes::Bytes;
+use noex_core::codec::Unchecked;
 use noex_gen_server::moving::cause_of;
 use noex_gen_server::versions::{Carrier, EncodedState, Storable};
 
@@ -82,7 +82,7 @@ enum Fate {
 pub(super) struct Snapshot<'a> {
     pub(super) value: &'a dyn Storable,
     /// The value in its own format.
-    pub(super) data: Bytes,
+    pub(super) data: Unchecked,
     pub(super) hash: u64,
 }
 
@@ -393,7 +393,7 @@ impl RecordState {
             return Ok(preserved.clone());
         }
         let row = match &mut self.carrier {
-            Some(carrier) => carrier.store(snapshot.value, &snapshot.data),
+            Some(carrier) => carrier.store(snapshot.value, snapshot.data),
             None => snapshot.value.to_store(snapshot.data),
         };
         self.carrier.take_if(|carrier| carrier.is_empty());

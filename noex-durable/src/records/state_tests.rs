@@ -1,6 +1,8 @@
 //! Tests of [`RecordState`]. A state is a number, which is also its encoding and its hash.
 
+use bytes::Bytes;
 use noex_core::CallError;
+use noex_core::codec::{StateHasher, encode_to_store};
 
 use super::*;
 use crate::backend::auxiliary::View;
@@ -8,16 +10,21 @@ use crate::backend::auxiliary::View;
 struct Number(u8);
 
 impl Storable for Number {
-    fn encode_within(&self, _limit: usize) -> Result<Bytes, CallError> {
-        Ok(vec![self.0].into())
+    fn encode_within(
+        &self,
+        limit: usize,
+        hasher: Option<&StateHasher>,
+    ) -> Result<Unchecked, CallError> {
+        encode_to_store(&self.0, limit, hasher)
     }
 
-    fn to_store(&self, data: Bytes) -> Result<EncodedState, CallError> {
+    fn to_store(&self, own: Unchecked) -> Result<EncodedState, CallError> {
+        let data = own.check()?;
         Ok(EncodedState { format: 0, data })
     }
 
     fn in_written_format(&self) -> Result<EncodedState, CallError> {
-        self.to_store(self.encode_within(1)?)
+        self.to_store(self.encode_within(1, None)?)
     }
 
     fn stored_view(&self) -> Option<Result<View, String>> {
@@ -40,7 +47,7 @@ fn commit(record: &mut RecordState, state: u8) -> Option<Commit> {
     let value = Number(state);
     let snapshot = (!record.is_deleted()).then(|| Snapshot {
         value: &value,
-        data: value.encode_within(1).unwrap(),
+        data: value.encode_within(1, None).unwrap(),
         hash: state.into(),
     });
     if !record.needs_commit(snapshot.as_ref()) {

@@ -126,7 +126,7 @@ impl Examined {
 /// Encodes a state as its server would, and makes sure that it loads again.
 pub(super) fn storable(state: &dyn Storable) -> Result<EncodedState, String> {
     state
-        .encode()
+        .encode_within(usize::MAX, None)
         .and_then(|own| state.to_store(own))
         .map_err(|error| cause_of(&error))
 }

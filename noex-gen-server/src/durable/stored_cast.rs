@@ -6,9 +6,7 @@ use bytes::Bytes;
 use noex_core::codec::by_table::{
     FieldSlot, Fields, FromFields, Names, Source, read_struct, take_filled,
 };
-use noex_core::codec::{
-    check_state, decode_state, decode_value, encode_state_within, encode_value,
-};
+use noex_core::codec::{Unchecked, decode_state, decode_value, encode_to_store, encode_value};
 use noex_core::effects::discarding;
 use noex_core::process::catch;
 use noex_core::{CallError, TraceContext, Wire};
@@ -145,23 +143,15 @@ impl<C: Wire> StoredCast<C> {
     }
 
     fn encode(&self) -> Result<Bytes, CallError> {
-        checked(
-            encode_state_within(self, VALUE_BYTES_MAX),
-            check_state::<Self>,
-        )
+        checked(encode_to_store(self, VALUE_BYTES_MAX, None))
     }
 }
 
-fn checked(
-    encoded: Result<Bytes, CallError>,
-    check: fn(&[u8]) -> Result<(), CallError>,
-) -> Result<Bytes, CallError> {
-    let data = encoded?;
-    if let Err(error) = check(&data) {
+fn checked(encoded: Result<Unchecked, CallError>) -> Result<Bytes, CallError> {
+    encoded?.check().map_err(|error| {
         let cause = format!("it could not be decoded again: {}", cause_of(&error));
-        return Err(CallError::Codec(cause.into()));
-    }
-    Ok(data)
+        CallError::Codec(cause.into())
+    })
 }
 
 /// Begins the cause that [`decode_stored`] returns for data of another type.

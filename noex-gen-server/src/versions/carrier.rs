@@ -1,7 +1,7 @@
 //! `Carrier`: adds the fields of a later release to each write of one durable state.
 
 use bytes::Bytes;
-use noex_core::codec::{Carried, Places, Unloaded};
+use noex_core::codec::{Carried, Places, Unchecked, Unloaded};
 use noex_core::{CallError, LocalNode};
 
 use super::DroppedFields;
@@ -59,9 +59,14 @@ impl Carrier {
     ///
     /// # Errors
     /// Those of `to_store`, which don't depend on the fields.
-    pub fn store(&mut self, state: &dyn Storable, own: &Bytes) -> Result<EncodedState, CallError> {
-        let plain = state.to_store(own.clone())?;
-        if let Some(data) = self.add_to(&plain, own) {
+    pub fn store(
+        &mut self,
+        state: &dyn Storable,
+        own: Unchecked,
+    ) -> Result<EncodedState, CallError> {
+        let own_bytes = own.bytes().clone();
+        let plain = state.to_store(own)?;
+        if let Some(data) = self.add_to(&plain, &own_bytes) {
             let format = self.format;
             return Ok(EncodedState { format, data });
         }

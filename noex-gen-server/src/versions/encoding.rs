@@ -4,7 +4,7 @@ use std::any::{Any, TypeId};
 use std::hash::RandomState;
 
 use bytes::Bytes;
-use noex_core::codec::MISSING_FIELD_ADVICE;
+use noex_core::codec::{MISSING_FIELD_ADVICE, StateHasher, Unchecked};
 use noex_core::effects::discarding;
 use noex_core::process::{Contained, catch};
 use noex_core::sorted::SortedSet;
@@ -98,8 +98,8 @@ fn decode_old<S: GenServer>(format: u32, data: &[u8]) -> Option<Result<Box<S>, C
 /// # Errors
 /// [`CallError::Codec`] if the state can't be encoded, [`CallError::TooLarge`] if it can't move.
 pub fn encode<S: GenServer>(state: &S) -> Result<EncodedState, CallError> {
-    match state.encode_within(MOVING_SIZE_MAX) {
-        Ok(own) => Ok(choose_format(state, own)),
+    match state.encode_within(MOVING_SIZE_MAX, None) {
+        Ok(own) => Ok(choose_format(state, own.into_bytes())),
         Err(error) => Err(error),
     }
 }
@@ -155,13 +155,17 @@ pub trait Storable: Any + Send {
     ///
     /// # Errors
     /// [`CallError::TooLarge`] or [`CallError::Codec`] if that fails.
-    fn encode_within(&self, limit: usize) -> Result<Bytes, CallError>;
+    fn encode_within(
+        &self,
+        limit: usize,
+        hasher: Option<&StateHasher>,
+    ) -> Result<Unchecked, CallError>;
 
-    /// Returns what is stored for the result of `encode`.
+    /// Returns what is stored for the result of `encode_within`.
     ///
     /// # Errors
     /// [`CallError::Codec`] if it could not be loaded again.
-    fn to_store(&self, own: Bytes) -> Result<EncodedState, CallError>;
+    fn to_store(&self, own: Unchecked) -> Result<EncodedState, CallError>;
 
     /// See [`encode`].
     ///
@@ -180,15 +184,16 @@ impl dyn Storable {
     /// # Errors
     /// [`CallError::Codec`] if that fails.
     pub fn encode(&self) -> Result<Bytes, CallError> {
-        self.encode_within(usize::MAX)
+        self.encode_within(usize::MAX, None)
+            .map(Unchecked::into_bytes)
     }
 
     /// Encodes the state in its own format, for a commit.
     ///
     /// # Errors
     /// The cause, if the state is too large or can't be encoded.
-    pub fn encode_for_commit(&self) -> Result<Bytes, String> {
-        match self.encode_within(STATE_SIZE_MAX) {
+    pub fn encode_for_commit(&self, hasher: &StateHasher) -> Result<Unchecked, String> {
+        match self.encode_within(STATE_SIZE_MAX, Some(hasher)) {
             Ok(own) => Ok(own),
             Err(CallError::TooLarge { size, .. }) => Err(too_large(size)),
             Err(error) => Err(cause_of(&error)),
@@ -210,32 +215,31 @@ impl<S: GenServer> Storable for S {
         encode(self)
     }
 
-    fn encode_within(&self, limit: usize) -> Result<Bytes, CallError> {
+    fn encode_within(
+        &self,
+        limit: usize,
+        hasher: Option<&StateHasher>,
+    ) -> Result<Unchecked, CallError> {
         match S::STATE_CODEC {
-            Some(codec) => (codec.encode)(self, limit),
+            Some(codec) => (codec.encode)(self, limit, hasher),
             None => Err(not_movable()),
         }
     }
 
-    fn to_store(&self, own: Bytes) -> Result<EncodedState, CallError> {
-        match S::STATE_CODEC {
-            Some(codec) => checked(choose_format(self, own), codec.format, codec.check),
-            None => Err(not_movable()),
+    fn to_store(&self, own: Unchecked) -> Result<EncodedState, CallError> {
+        // A state in an older format is decoded before that format is chosen.
+        if const { has_migrations::<S>() }
+            && let Some(older) = in_older_format(self, own.bytes())
+        {
+            return Ok(older);
         }
+        checked(own, const { own_format::<S>() })
     }
 }
 
-/// Checks a state in the `own` format. One in an older format has been decoded before it was
-/// chosen.
-fn checked(
-    chosen: EncodedState,
-    own: u32,
-    check: fn(&[u8]) -> Result<(), CallError>,
-) -> Result<EncodedState, CallError> {
-    if chosen.format == own {
-        check(&chosen.data)?;
-    }
-    Ok(chosen)
+fn checked(own: Unchecked, format: u32) -> Result<EncodedState, CallError> {
+    let data = own.check()?;
+    Ok(EncodedState { format, data })
 }
 
 /// Like [`encode`], for a state that is already encoded in its `own` format.

@@ -5,8 +5,8 @@ use std::fmt;
 use std::hash::RandomState;
 use std::panic::RefUnwindSafe;
 
-use bytes::Bytes;
 use noex_core::codec::shape::Probe;
+use noex_core::codec::{StateHasher, Unchecked};
 use noex_core::{CallError, Wire, codec};
 
 use super::migration::{Direction, Migration};
@@ -15,9 +15,8 @@ use crate::durable::{HasLog, HasView, View, view_of};
 /// Encodes and decodes the state of a server; see
 /// [`GenServer::STATE_CODEC`](crate::GenServer::STATE_CODEC).
 pub struct StateCodec<S> {
-    pub(super) encode: fn(&S, usize) -> Result<Bytes, CallError>,
+    pub(super) encode: Encode<S>,
     pub(super) decode: fn(&[u8]) -> Result<S, CallError>,
-    pub(super) check: fn(&[u8]) -> Result<(), CallError>,
     pub(super) probe: Probe,
     /// The paths of the fields that are declared as removed.
     pub(super) removed: &'static [&'static str],
@@ -35,6 +34,9 @@ pub struct StateCodec<S> {
 /// Fails if the bytes are not an entry of a log.
 pub type CheckEntry = fn(&[u8]) -> Result<(), CallError>;
 
+/// See [`codec::encode_to_store`].
+type Encode<S> = fn(&S, usize, Option<&StateHasher>) -> Result<Unchecked, CallError>;
+
 /// Returns the view of a state, or why it is bad.
 type ViewOf<S> = fn(&S) -> Result<View, String>;
 
@@ -49,9 +51,8 @@ impl<S: Wire> StateCodec<S> {
     /// Encodes the state in the same way as a message, using the state's `Serialize` and
     /// `Deserialize` implementations.
     pub const SERDE: Self = Self {
-        encode: codec::encode_state_within,
+        encode: codec::encode_to_store,
         decode: codec::decode_state,
-        check: codec::check_state::<S>,
         probe: Probe::of::<S>(),
         removed: &[],
         migrations: &(),

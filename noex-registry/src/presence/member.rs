@@ -4,7 +4,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use noex_core::codec::{check_state, encode_state_within, text_of};
+use noex_core::codec::{encode_to_store, text_of};
 use noex_core::explorer::tell_of_group;
 use noex_core::mailbox::Info;
 use noex_core::{CallError, ExitReason, LocalNode, Pid, Wire, effects};
@@ -169,11 +169,11 @@ pub(super) fn registry_for(group: &str) -> Result<(LocalNode, Arc<Registry>), Pr
 }
 
 fn encode<T: Wire>(value: &T) -> Result<Bytes, PresenceError> {
-    let bytes = encode_state_within(value, VALUE_SIZE_MAX).map_err(|error| match error {
+    let encoded = encode_to_store(value, VALUE_SIZE_MAX, None).map_err(|error| match error {
         CallError::TooLarge { size, limit } => PresenceError::TooLarge { size, limit },
         other => PresenceError::Codec(other),
     })?;
-    check_state::<T>(&bytes).map_err(PresenceError::Codec)?;
+    let bytes = encoded.check().map_err(PresenceError::Codec)?;
     // The copy has no spare capacity.
     Ok(Bytes::copy_from_slice(&bytes))
 }

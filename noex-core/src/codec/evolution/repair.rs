@@ -83,14 +83,10 @@ pub(in crate::codec) struct Reading<'de> {
 
 /// Returns `true` unless a byte string of `input` has become something else in the decoded value.
 pub(in crate::codec) fn keeps_bytes(input: Reader<'_>, decoded: Write<'_>) -> bool {
-    let count = |input: Reader<'_>| {
-        input
-            .tokens()
-            .filter(|token| matches!(token, Token::Bytes(_)))
-            .count()
-    };
-    let is_less = |again: Reader<'_>| count(again) < count(input);
-    count(input) == 0
+    let is_bytes = |token: &Token<'_>| matches!(token, Token::Bytes(_));
+    let count = |input: Reader<'_>| input.tokens().filter(is_bytes).count();
+    let is_less = |again: Reader<'_>| !again.has_same_bytes(&input) && count(again) < count(input);
+    !input.tokens().any(|token| is_bytes(&token))
         || !write_as(Form::Compact, decoded).is_ok_and(|again| is_less(again.payload.reader()))
 }
 

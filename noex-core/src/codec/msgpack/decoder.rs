@@ -45,6 +45,8 @@ pub(in crate::codec) struct Decoder<'de> {
     settled: Cell<usize>,
     /// The number of settled doubts at which a probe has seen enough.
     enough: usize,
+    /// Whether a probe goes on after it has seen enough.
+    pub(in crate::codec) reads_all: bool,
     /// Whether a byte string has settled the last doubt.
     pub(in crate::codec) has_seen_enough: bool,
     /// Whether a part was read without its type, as serde does for its buffers.
@@ -82,6 +84,7 @@ impl<'de> Decoder<'de> {
             depth: Depth::default(),
             settled: Cell::new(0),
             enough: 0,
+            reads_all: false,
             has_seen_enough: false,
             has_buffered: false,
             has_ignored: false,
@@ -156,7 +159,7 @@ impl<'de> Decoder<'de> {
         self.settle();
         if self.settled() == self.enough {
             self.has_seen_enough = true;
-            if bytes.len() > READ_SIZE_MAX {
+            if bytes.len() > READ_SIZE_MAX && !self.reads_all {
                 return Err(Error::STOP);
             }
         }

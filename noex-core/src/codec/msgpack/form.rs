@@ -28,7 +28,7 @@ impl Form {
 }
 
 /// Counts the parts of a value that may not come back from the compact form.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub(in crate::codec) struct Doubts {
     /// Parts that come back if they are read with their type: byte strings, unit structs, 128-bit
     /// numbers, and each question whether the format is human-readable.

@@ -191,6 +191,11 @@ impl<'de> Reader<'de> {
         self.input.len()
     }
 
+    /// Returns `true` if both have one part, with the same bytes.
+    pub(in crate::codec) fn has_same_bytes(&self, other: &Reader<'_>) -> bool {
+        self.later.is_empty() && other.later.is_empty() && self.input == other.input
+    }
+
     /// Returns all tokens up to the end, or up to the first incomplete one.
     pub(in crate::codec) fn tokens(mut self) -> impl Iterator<Item = Token<'de>> {
         std::iter::from_fn(move || {

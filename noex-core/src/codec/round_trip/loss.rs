@@ -25,7 +25,7 @@ pub(super) fn changed_tokens(original: Reader<'_>, copy: Reader<'_>) -> usize {
 /// Counts the lost and the added tokens. Their order does not matter, because that of a hash map
 /// changes.
 fn compare(original: Reader<'_>, copy: Reader<'_>) -> (usize, usize) {
-    if original.tokens().eq(copy.tokens()) {
+    if original.has_same_bytes(&copy) || original.tokens().eq(copy.tokens()) {
         return (0, 0);
     }
     let original = sorted_hashes(original);

@@ -2,4 +2,5 @@
 
 pub(super) mod trial;
 pub(super) mod leads;
+pub(super) mod findings;
 pub(super) mod loss;

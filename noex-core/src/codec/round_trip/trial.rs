@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::findings::Findings;
 use super::leads::Lead;
 use super::loss::changed_tokens;
 use crate::codec::erased::{Copier, WirePlace};
@@ -11,6 +12,7 @@ use crate::codec::error::Error;
 use crate::codec::msgpack::decoder::Decoder;
 use crate::codec::msgpack::encoder::Encoder;
 use crate::codec::msgpack::form::{Doubts, Form};
+use crate::codec::msgpack::token::Reader;
 use crate::codec::parts::Payload;
 use crate::codec::scope::{on_trial, repeat_handles};
 use crate::codec::size_limit::{Excess, SIZE_MARGIN, SizeLimit};
@@ -59,10 +61,26 @@ enum Outcome {
     LostFragile,
     /// It has become another value with the same text, such as a string for an address.
     Confused(String),
+    /// It can't be decoded. The failure is certain if it has to do with the form.
     Failed {
-        cause: String,
         is_certain: bool,
     },
+}
+
+impl Outcome {
+    fn of_failure(decoder: &Decoder<'_>, error: &Error) -> Self {
+        let is_certain = decoder.has_buffered || error.is_missing_field();
+        Self::Failed { is_certain }
+    }
+}
+
+/// The result of the quick test.
+enum Verdict {
+    Passed {
+        is_decoded: bool,
+    },
+    /// Has the outcome of the compact form, if the test has shown it.
+    Open(Option<Outcome>),
 }
 
 /// Decodes a copy, lets `inspect` see it, and drops it. The copy has no reply handles, and the
@@ -97,7 +115,7 @@ fn copy_into(
 }
 
 /// Keeps the compact form, which `encoder` has written to `payload`, if the value comes back from
-/// it, or else replaces it.
+/// it, or else replaces it. With `findings`, each copy is decoded to its end.
 #[inline(never)]
 pub(in crate::codec) fn settle(
     payload: &mut Payload,
@@ -105,17 +123,37 @@ pub(in crate::codec) fn settle(
     write: Write<'_>,
     before_repeat: fn(),
     copy: Copier,
+    mut findings: Option<&mut Findings<'_>>,
 ) -> Result<(), Refusal> {
     let doubts = encoder.doubts();
-    let lead = Lead::of(payload, encoder, copy);
-    if !doubts.may_hide_scope && comes_back(payload, doubts, lead.as_ref(), copy) {
-        return Ok(());
+    let mut compact = None;
+    if !doubts.may_hide_scope {
+        if let Some(findings) = &mut findings
+            && findings.has_passed(payload, doubts)
+        {
+            return Ok(());
+        }
+        match test_quickly(payload, encoder, copy, findings.is_some()) {
+            Verdict::Passed { is_decoded } => {
+                if let Some(findings) = findings {
+                    findings.handle_passed(doubts, is_decoded);
+                }
+                return Ok(());
+            }
+            Verdict::Open(outcome) => compact = outcome,
+        }
     }
+
     let write_again = |out: &mut Encoder| {
         before_repeat();
         write(out)
     };
-    choose(payload, doubts, &write_again, copy)
+    let chosen = choose(payload, doubts, compact, &write_again, copy);
+    if let Some(findings) = findings {
+        findings.hash = None;
+        findings.is_decoded = chosen.is_ok();
+    }
+    chosen
 }
 
 /// Returns `true` if the shortest of the marked forms stays within `limit`.
@@ -142,8 +180,10 @@ fn write_with(mut encoder: Encoder, write: Write<'_>) -> Result<Written, String>
 }
 
 /// The quick test of the compact form, which nearly all values pass.
-fn comes_back(payload: &Payload, doubts: Doubts, lead: Option<&Lead<'_>>, copy: Copier) -> bool {
+fn test_quickly(payload: &Payload, encoder: &Encoder, copy: Copier, reads_all: bool) -> Verdict {
+    let doubts = encoder.doubts();
     let mut decoder = Decoder::probing(payload.reader(), doubts);
+    decoder.reads_all = reads_all;
     let mut is_same = false;
     let mut inspect = |decoder: &Decoder<'_>, copy: Write<'_>| {
         let is_typed = !decoder.has_buffered || decoder.settled() == doubts.open;
@@ -155,18 +195,27 @@ fn comes_back(payload: &Payload, doubts: Doubts, lead: Option<&Lead<'_>>, copy: 
     };
     let (_, shared) = payload.parts();
     let copied = make_copy(copy, &mut decoder, shared, &mut inspect);
-    if decoder.has_seen_enough
-        && let Some(lead) = lead
-    {
-        lead.remember();
+
+    if decoder.has_seen_enough {
+        if let Some(lead) = Lead::of(payload, encoder, copy) {
+            lead.remember();
+        }
+        // A type can hide the error that stops a probe, so its success alone proves nothing.
+        let is_decoded = reads_all && copied.is_ok();
+        return Verdict::Passed { is_decoded };
     }
-    decoder.has_seen_enough || copied.is_ok() && is_same
+    match copied {
+        Ok(()) if is_same => Verdict::Passed { is_decoded: true },
+        Ok(()) => Verdict::Open(None),
+        Err(error) => Verdict::Open(Some(Outcome::of_failure(&decoder, &error))),
+    }
 }
 
-#[cold]
+/// Tries each form. The outcome of the `compact` one may be known.
 fn choose(
     payload: &mut Payload,
     doubts: Doubts,
+    mut compact: Option<Outcome>,
     write: Write<'_>,
     copy: Copier,
 ) -> Result<(), Refusal> {
@@ -189,7 +238,8 @@ fn choose(
             _ if let Ok(written) = write_as(form, write) => written.payload,
             _ => continue,
         };
-        match try_out(&candidate, payload, &exact, copy) {
+        let known = compact.take_if(|_| form == Form::Compact);
+        match known.unwrap_or_else(|| try_out(&candidate, payload, &exact, copy)) {
             Outcome::Lost(0) => {
                 *payload = candidate;
                 return Ok(());
@@ -211,7 +261,7 @@ fn choose(
         *payload = best.clone();
         return Ok(());
     }
-    Err(refuse(payload, &tried, write))
+    Err(refuse(payload, &tried, write, copy))
 }
 
 fn try_out(candidate: &Payload, compact: &Payload, exact: &Written, copy: Copier) -> Outcome {
@@ -234,11 +284,18 @@ fn try_out(candidate: &Payload, compact: &Payload, exact: &Written, copy: Copier
     let (_, shared) = candidate.parts();
     match make_copy(copy, &mut decoder, shared, &mut inspect) {
         Ok(()) => outcome,
-        Err(error) => Outcome::Failed {
-            cause: error.describe_decoding(candidate.reader()),
-            is_certain: decoder.has_buffered || error.is_missing_field(),
-        },
+        Err(error) => Outcome::of_failure(&decoder, &error),
     }
+}
+
+/// Decodes a copy from `input`, whose shared parts are `parts`. The error has the path of the field.
+pub(in crate::codec) fn check(
+    copy: Copier,
+    input: Reader<'_>,
+    parts: &[Bytes],
+) -> Result<(), String> {
+    let copied = make_copy(copy, &mut Decoder::new(input), parts, &mut |_, _| {});
+    copied.map_err(|error| error.describe_decoding(input))
 }
 
 /// Says where the compact form of `copy` differs from that of the original, if it does.
@@ -262,7 +319,8 @@ fn confusion(original: &Payload, copy: Write<'_>) -> Option<String> {
 
 /// Explains why no form works. Leaves the form in `payload` that another version of the type is
 /// most likely to read.
-fn refuse(payload: &mut Payload, tried: &[Attempt], write: Write<'_>) -> Refusal {
+#[cold]
+fn refuse(payload: &mut Payload, tried: &[Attempt], write: Write<'_>, copy: Copier) -> Refusal {
     if tried
         .iter()
         .any(|attempt| matches!(attempt.outcome, Outcome::LostFragile))
@@ -280,24 +338,32 @@ fn refuse(payload: &mut Payload, tried: &[Attempt], write: Write<'_>) -> Refusal
     }
 
     let failure = |wanted: Form| {
-        tried.iter().find_map(|attempt| match &attempt.outcome {
-            Outcome::Failed { cause, is_certain } if attempt.form == wanted => {
-                Some((&attempt.payload, cause.as_str(), *is_certain))
+        tried.iter().find_map(|attempt| match attempt.outcome {
+            Outcome::Failed { is_certain } if attempt.form == wanted => {
+                Some((&attempt.payload, is_certain))
             }
             _ => None,
         })
     };
-    let Some((_, compact_cause, true)) = failure(Form::Compact) else {
+    let Some((compact, true)) = failure(Form::Compact) else {
         return Refusal::Unknown;
     };
+    // Describing a failure takes longer than a trial, and most failures are followed by a success.
+    let describe = |failed: &Payload| {
+        let (_, shared) = failed.parts();
+        let cause = check(copy, failed.reader(), shared).err();
+        cause.unwrap_or_else(|| "its decoding fails at times".to_owned())
+    };
+    let compact_cause = describe(compact);
 
     // If the causes differ, the compact form has a problem of its own, which hides the real one.
     let without_path = |cause: &str| cause.rsplit("`: ").next().map(str::to_owned);
-    match failure(Form::ExactOptions) {
-        Some((marked, cause, _)) if without_path(cause) != without_path(compact_cause) => {
+    if let Some((marked, _)) = failure(Form::ExactOptions) {
+        let cause = describe(marked);
+        if without_path(&cause) != without_path(&compact_cause) {
             *payload = marked.clone();
-            Refusal::Unreadable(cause.into())
+            return Refusal::Unreadable(cause.into());
         }
-        _ => Refusal::Unreadable(compact_cause.into()),
     }
+    Refusal::Unreadable(compact_cause.into())
 }

@@ -88,7 +88,7 @@ impl Subject {
             place.fill(&mut Decoder::new(Reader::new(value))).ok()?;
             let mut payload = Payload::EMPTY;
             let limit = SizeLimit::Bytes(SAMPLE_SIZE_MAX);
-            write_value(&mut payload, place.value(), || {}, None, limit).ok()?;
+            write_value(&mut payload, place.value(), || {}, None, limit, None).ok()?;
             Some(payload.into_bytes())
         })?
     }

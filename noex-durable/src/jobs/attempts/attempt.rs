@@ -8,7 +8,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use noex_core::codec::{check_state, encode_state_within, text_of};
+use noex_core::codec::{Unchecked, encode_to_store, text_of};
 use noex_core::exit::Panic;
 use noex_core::explorer::{Data, cannot_decode};
 use noex_core::id::EncodedKey;
@@ -229,8 +229,8 @@ impl Attempt {
                 let result = catch_future(work).await;
                 match result {
                     Ok(Ok(value)) => {
-                        let encoded = encode_state_within(&value, VALUE_BYTES_MAX)
-                            .and_then(|data| check_state::<T>(&data).map(|()| data))
+                        let encoded = encode_to_store(&value, VALUE_BYTES_MAX, None)
+                            .and_then(Unchecked::check)
                             .map_err(|error| cause_of(&error));
                         match self.store_step(name, encoded, began.elapsed()).await {
                             Ok(()) => return Ok(value),

@@ -1,6 +1,6 @@
 //! The methods with which a handler writes and reads its log.
 
-use noex_core::codec::{check_state, encode_state_within};
+use noex_core::codec::{Unchecked, encode_to_store};
 
 use super::{HasLog, Log};
 use crate::Context;
@@ -41,13 +41,9 @@ impl<S: HasLog> Context<S> {
         reason = "handlers build an entry for this call"
     )]
     pub fn append(&self, entry: S::Entry) -> u64 {
-        let encode = || {
-            let data = encode_state_within(&entry, VALUE_BYTES_MAX)?;
-            check_state::<S::Entry>(&data)?;
-            Ok(data)
-        };
-        let encoded =
-            encode().map_err(|error| format!("a log entry can't be stored: {}", cause_of(&error)));
+        let encoded = encode_to_store(&entry, VALUE_BYTES_MAX, None)
+            .and_then(Unchecked::check)
+            .map_err(|error| format!("a log entry can't be stored: {}", cause_of(&error)));
         self.keeper_of_log().append(encoded)
     }
 
