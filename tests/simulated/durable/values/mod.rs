@@ -7,3 +7,4 @@ mod codec;
 mod properties;
 mod servers;
 mod oversized;
+mod work;

@@ -2,12 +2,17 @@
 //!
 //! `NOEX_TEST_SEEDS=17` repeats one value, and `NOEX_TEST_SEEDS=0..1000000` tries more.
 
+use std::net::{Ipv4Addr, SocketAddr};
 use std::panic::catch_unwind;
 
-use noex_core::codec::{check_state, decode_state, decode_value, encode_state};
+use noex_core::Wire;
+use noex_core::codec::{
+    StateHasher, check_state, decode_state, decode_value, encode_state, encode_to_store,
+};
 use noex_testkit::{quick_or_thorough, seeds};
+use serde::{Deserialize, Serialize};
 
-use super::model::Value;
+use super::model::{Id, Marker, Untagged, Value};
 use super::{random, released};
 
 /// Runs `check` on many values. It returns whether it had something to check.
@@ -89,4 +94,51 @@ fn contract_c66_a_state_that_the_released_version_could_not_load_loads() {
         assert_eq!(released::encode(&loaded), Some(old), "{loaded:?}");
         true
     });
+}
+
+/// Checks that the shortcuts for a stored value change neither its bytes nor its errors.
+#[track_caller]
+fn assert_stored_as_without_shortcuts<T: Wire>(value: &T, hasher: &StateHasher) {
+    let expected = encode_state(value).and_then(|it| check_state::<T>(&it).map(|()| it));
+    for hasher in [None, Some(hasher), Some(hasher)] {
+        let stored = encode_to_store(value, usize::MAX, hasher).and_then(|encoded| {
+            if let Some(hasher) = hasher {
+                assert_eq!(encoded.hash(hasher), hasher.hash(encoded.bytes()));
+            }
+            encoded.check()
+        });
+        assert_eq!(stored, expected);
+    }
+}
+
+#[test]
+fn a_random_value_is_stored_as_without_shortcuts() {
+    for_values(|value| {
+        assert_stored_as_without_shortcuts(value, &StateHasher::default());
+        true
+    });
+}
+
+#[test]
+fn a_state_is_not_taken_for_the_last_one_because_its_compact_form_is_the_same() {
+    #[derive(Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum Host {
+        Numbers([u8; 4]),
+        Address(Ipv4Addr),
+    }
+    fn assert_told_apart<T: Wire>(first: T, second: T) {
+        let hasher = StateHasher::default();
+        // The ID gives each state a doubt.
+        let states = [(Id(1), first), (Id(1), second)];
+        for state in states.iter().chain(&states) {
+            assert_stored_as_without_shortcuts(state, &hasher);
+        }
+    }
+    let address = |text: &str| text.parse::<SocketAddr>().unwrap();
+    assert_told_apart(None, Some(None::<u8>));
+    assert_told_apart([Some(()), None], [None, Some(())]);
+    assert_told_apart(address("[fe80::1]:80"), address("[fe80::1%3]:80"));
+    assert_told_apart(Host::Numbers([1; 4]), Host::Address([1; 4].into()));
+    assert_told_apart(Untagged::Marker(Marker), Untagged::Binary(Vec::new()));
 }
