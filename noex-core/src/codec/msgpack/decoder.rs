@@ -178,7 +178,8 @@ impl<'de> Decoder<'de> {
                 Replacement::Unit => Untyped::Token(Token::Nil),
             });
         }
-        Ok(match self.input.token()? {
+        Ok(match self.input.token_inlined()? {
+            Token::Text(text) if let Ok(text) = str::from_utf8(text) => Untyped::Text(text),
             Token::Bytes(bytes) if self.is_marked => Untyped::List(bytes),
             Token::Mark if self.is_marked => match self.input.peek() {
                 Some(NIL | MARK) => Untyped::Some,

@@ -89,6 +89,13 @@ impl<'de> Reader<'de> {
     }
 
     pub(in crate::codec) fn token(&mut self) -> Result<Token<'de>, Error> {
+        self.token_inlined()
+    }
+
+    /// Like [`token`](Self::token), for a caller that passes most tokens on. The copy of a returned
+    /// token has to wait for the narrow stores that have written it.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    pub(super) fn token_inlined(&mut self) -> Result<Token<'de>, Error> {
         let [first] = self.fixed()?;
         Ok(match first {
             0x80..=0x8f => Token::Map((first & 0x0f).into()),
@@ -201,7 +208,7 @@ impl<'de> Reader<'de> {
         std::iter::from_fn(move || {
             // Reading past the end would allocate an error.
             self.peek()?;
-            self.token().ok()
+            self.token_inlined().ok()
         })
     }
 

@@ -52,6 +52,7 @@ fn sorted_hashes(input: Reader<'_>) -> Vec<u64> {
     hashes
 }
 
+#[inline]
 fn hash(token: Token<'_>) -> u64 {
     let mut hasher = FixedState::default().build_hasher();
     discriminant(&token).hash(&mut hasher);
