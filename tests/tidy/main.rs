@@ -11,3 +11,4 @@ mod docs;
 mod compile_errors;
 mod events;
 mod spawns;
+mod released_names;
