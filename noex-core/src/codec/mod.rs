@@ -2,7 +2,11 @@
 //!
 //! The format is MessagePack with named fields. Reply handles are sent next to the payload, in the
 //! same frame. `docs/design/values.md` explains how values survive a round trip.
+//!
+//! Only two files know about calls and nodes. `payload.rs` encodes messages, and no other file here
+//! imports it. `scope.rs` is what a value can ask about the message that contains it.
 
+mod value;
 mod payload;
 mod state;
 mod erased;
@@ -43,9 +47,7 @@ pub use msgpack::decoded_size::decoded_size;
 pub use msgpack::limits::DEPTH_MAX;
 pub use node_local::NodeLocal;
 pub use parts::Payload;
-pub use payload::{
-    Wire, decode_value, encode, encode_into, encode_value, encode_value_within, encode_within,
-};
+pub use payload::{encode, encode_into, encode_within};
 pub use preserve::{Preserved, preserve};
 pub use round_trip::findings::StateHasher;
 pub use shared_bytes::Bytes;
@@ -54,6 +56,7 @@ pub use state::{
 };
 pub use tree::{Tree, with_field};
 pub use untyped::{FromPart, Part, read_untyped};
+pub use value::{Wire, decode_value, encode_value, encode_value_within};
 
 pub(crate) use collection::Collection;
 pub(crate) use msgpack::token::MARK;

@@ -11,12 +11,16 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 
 use crate::call::{CallError, RemoteReplier, ReplyAddress};
+use crate::effects::discarding;
 use crate::id::Creation;
 use crate::node::LocalNode;
 use crate::process::is_current_node;
 
 /// The name of the newtype in which a reply handle is serialized.
 pub(crate) const REPLY_HANDLE: &str = "$noex::ReplyTo";
+
+/// The reply handles that have arrived with a message. Decoding takes them out.
+pub(super) type Handles = [Option<RemoteReplier>];
 
 /// The reply handles of a message that this thread is encoding or decoding.
 enum Scope {
@@ -103,9 +107,16 @@ pub(super) fn on_trial<T>(parts: &[Bytes], work: impl FnOnce() -> T) -> T {
         parts: parts.to_vec(),
         handles: 0,
     });
-    let done = work();
+    let done = without_effects(work);
     leave(|_| {});
     done
+}
+
+/// Runs `work`, which drops a copy of a value. In a durable handler, whatever the destructors of the
+/// copy send is discarded.
+#[inline]
+pub(super) fn without_effects<T>(work: impl FnOnce() -> T) -> T {
+    discarding(work)
 }
 
 /// Returns `true` unless this thread is encoding or decoding a message.
@@ -148,7 +159,7 @@ pub(super) fn slice_of_source(bytes: &[u8]) -> Option<Bytes> {
     })
 }
 
-pub(super) fn begin_decoding(source: Option<&Bytes>, replies: &mut [Option<RemoteReplier>]) {
+pub(super) fn begin_decoding(source: Option<&Bytes>, replies: &mut Handles) {
     enter(|| Scope::Decoding {
         given: match replies {
             [only] => SmallVec::from_buf([only.take()]),
@@ -161,7 +172,7 @@ pub(super) fn begin_decoding(source: Option<&Bytes>, replies: &mut [Option<Remot
 
 /// Ends the decoding scope. Handles that did not end up in the decoded value are put back into
 /// `replies`.
-pub(super) fn end_decoding(replies: &mut [Option<RemoteReplier>]) {
+pub(super) fn end_decoding(replies: &mut Handles) {
     let others = leave(|scope| {
         let Scope::Decoding { given, dropped, .. } = scope else {
             unreachable!("scopes are nested")
@@ -188,6 +199,14 @@ pub(crate) fn destination() -> Result<(LocalNode, Creation), &'static str> {
         }
         Some(Scope::Decoding { .. } | Scope::Trial { .. }) | None => Err(OUTSIDE_MESSAGE),
     })
+}
+
+/// Returns the maximum size of the message that is being encoded.
+pub(super) fn message_size_max() -> usize {
+    match destination() {
+        Ok((node, _to)) => node.borrow_router().message_size_max(),
+        Err(_outside) => usize::MAX,
+    }
 }
 
 /// Adds a reply handle to the message that is being encoded. Returns its index in the list.

@@ -39,10 +39,7 @@ impl SizeLimit {
         }
         let limit = match self {
             Self::Bytes(limit) => limit,
-            Self::OfMessage => match scope::destination() {
-                Ok((node, _to)) => node.borrow_router().message_size_max(),
-                Err(_outside) => usize::MAX,
-            },
+            Self::OfMessage => scope::message_size_max(),
         };
         let end = limit.saturating_add(SIZE_MARGIN);
         if size > end {

@@ -8,13 +8,12 @@ use super::large::offer_tasks_if_large;
 use super::msgpack::decoder::Decoder;
 use super::msgpack::token::Reader;
 use super::parts::Payload;
-use super::payload::{Wire, read_with, write_value};
 use super::round_trip::findings::{Findings, StateHasher};
 use super::round_trip::trial::{self, Refusal};
 use super::scope;
 use super::size_limit::{SizeLimit, bytes_within};
+use super::value::{Wire, read_with, write_value};
 use crate::call::CallError;
-use crate::effects::discarding;
 use crate::process::drop_silently;
 
 /// Encodes a value without reply handles, such as the state of a server. A value that its own type
@@ -171,7 +170,7 @@ fn read_or_repair(place: &mut dyn WirePlace, bytes: &[u8], copy: Copier) -> Resu
     let sites = Sites::of(bytes);
     match sites.best_reading(copy) {
         Some(reading) => {
-            discarding(|| drop_silently(place));
+            scope::without_effects(|| drop_silently(place));
             read_with(place, &mut Decoder::repairing(input, &reading), bytes)
         }
         None => plain,

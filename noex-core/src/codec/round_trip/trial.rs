@@ -16,7 +16,6 @@ use crate::codec::msgpack::token::Reader;
 use crate::codec::parts::Payload;
 use crate::codec::scope::{on_trial, repeat_handles};
 use crate::codec::size_limit::{Excess, SIZE_MARGIN, SizeLimit};
-use crate::effects::discarding;
 use crate::process::{catch, drop_silently};
 
 /// The maximum size of a value that is tried in [`Form::Lists`], which can double its size. It
@@ -93,7 +92,7 @@ pub(in crate::codec) fn make_copy(
 ) -> Result<(), Error> {
     let mut copied = Ok(());
     let work = || copy(&mut |place| copied = copy_into(place, decoder, inspect));
-    match on_trial(parts, || discarding(|| catch(work))) {
+    match on_trial(parts, || catch(work)) {
         Ok(()) => copied,
         Err(panic) => Err(Error::foreign(panic)),
     }

@@ -14,11 +14,10 @@ use crate::codec::erased::{Copier, WirePlace};
 use crate::codec::error::{Clue, Error, Request};
 use crate::codec::msgpack::decoder::Decoder;
 use crate::codec::msgpack::token::Reader;
-use crate::codec::payload::write_value;
 use crate::codec::scope::on_trial;
 use crate::codec::size_limit::SizeLimit;
 use crate::codec::tree::map_header;
-use crate::effects::discarding;
+use crate::codec::value::write_value;
 use crate::process::catch_quietly;
 
 /// The most work that one type gets, in decoded bytes. Each attempt also counts as [`RUN_COST`].
@@ -106,7 +105,7 @@ impl Subject {
         let mut done = None;
         let mut lend = || (self.copy)(&mut |place| done = Some(work(place)));
         // The result counts even if the destructor of the decoded value panics.
-        on_trial(&[], || discarding(|| catch_quietly(&mut lend)));
+        on_trial(&[], || catch_quietly(&mut lend));
         done
     }
 }
