@@ -7,7 +7,7 @@ use std::task::Waker;
 use std::time::Duration;
 
 use bytes::Bytes;
-use noex_core::flow::Account;
+use noex_core::flow::{Account, MessageFlow};
 use noex_core::mailbox::{Incoming, Info};
 use noex_core::process::SpawnOptions;
 use noex_core::{Creation, Encoded, ExitReason, LocalNode, Signal};
@@ -70,7 +70,7 @@ async fn skipped_messages_keep_their_order_and_are_not_searched_for_each_other_m
             let timeout = (number % 2 == 0).then_some(Duration::MAX);
             let number = 1_000 * session.node + number;
             let mut message = Encoded::new(None, number, timeout, Vec::new(), Bytes::new());
-            message.flow.hold_credit(Arc::clone(session) as _, 1);
+            message.flow = MessageFlow::with_credit(Arc::clone(session) as _, 1);
             node.deliver(
                 session.node(),
                 &process.pid().into(),
