@@ -14,7 +14,8 @@ use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use super::exit_hook::{EndCounter, ExitHook};
+use super::end_counter::EndCounter;
+use super::exit_hook::ExitHook;
 use super::handles::{NodeHandle, ThreadHandles};
 use super::keyed_table::KeyedTables;
 use super::lease::Lease;
@@ -529,12 +530,6 @@ impl LocalNode {
         value.downcast().unwrap_or_default()
     }
 
-    /// Sets the hook that is told of the ends of processes. Later calls have no effect.
-    #[doc(hidden)]
-    pub fn install_exit_hook(&self, hook: Arc<dyn ExitHook>) {
-        self.0.exit_hook.get_or_init(|| hook);
-    }
-
     /// Returns `true` if both handles refer to the same node.
     #[inline]
     pub(crate) fn is(&self, other: &Self) -> bool {
@@ -692,15 +687,7 @@ impl LocalNode {
         }
         self.0.processes.remove(&pid.serial());
         self.0.timers.forget(pid);
-        if let Some(count) = self.0.end_counter.get() {
-            let server = process.origin().process_type().server_type();
-            count(
-                server,
-                process.key(),
-                process.mailbox().info().handled,
-                reason,
-            );
-        }
+        self.count_end(process, reason);
         if let Some(hook) = self.0.exit_hook.get() {
             hook.process_ended(self, pid);
         }

@@ -12,6 +12,8 @@ mod deliver;
 mod relate;
 mod observe;
 mod exit_hook;
+mod end_notices;
+mod end_counter;
 mod peers;
 mod remote;
 mod timers;
