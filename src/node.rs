@@ -24,9 +24,9 @@ use noex_core::{
 use noex_durable::Store;
 #[cfg(feature = "cluster")]
 use noex_durable::{ClusterName, JoinScope, Joiner};
-use noex_gen_server::ServerRef;
 #[cfg(feature = "store")]
 use noex_gen_server::StoreError;
+use noex_gen_server::{ServerRef, open_calls};
 #[cfg(feature = "observe")]
 use noex_observe::Observer;
 use noex_placement::{
@@ -1047,7 +1047,7 @@ async fn stop_processes(node: &LocalNode) {
     let orphans = node.wait_for_orphans(patience, Duration::MAX);
     until(node, StopMark::Orphans, orphans).await;
     // A call that comes back from an entity that has moved needs the tables.
-    until(node, StopMark::Orphans, node.queued_calls_answered()).await;
+    until(node, StopMark::Orphans, open_calls::answered(node)).await;
     close_tables(node).await;
 
     let limit = stop_budget::publishing_timeout(time_left(node));
@@ -1068,7 +1068,7 @@ async fn stop_processes(node: &LocalNode) {
 
     // Other nodes skip the calls of a node that has left.
     let limit = stop_budget::last_orphans_timeout(time_left(node), has_store);
-    node.finish_queued_calls(limit).await;
+    open_calls::finish(node, limit).await;
 
     let limit = stop_budget::registry_timeout(time_left(node));
     node.stop_processes_except(None, patience, limit).await;

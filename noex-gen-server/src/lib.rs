@@ -64,6 +64,8 @@ pub mod durable;
 #[doc(hidden)]
 pub mod connections;
 
+#[doc(hidden)]
+pub use calls::open_calls;
 pub use calls::stats as call_stats;
 #[doc(hidden)]
 pub use hosting::{entity, holding_address, mail, moving, placed_types};

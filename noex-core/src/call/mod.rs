@@ -26,7 +26,7 @@ mod reply_future;
 mod reply_to;
 mod reply_watch;
 mod skipped;
-mod queued_calls;
+mod dropped_by_exit;
 mod awaited;
 mod owed_replies;
 mod process_wait;
@@ -40,13 +40,13 @@ pub use call_kind::CallKind;
 pub use call_time::CallTime;
 pub use deadline::{Wait, deadline_after};
 pub use deadlock::{Blockers, Deadlock, DeadlockedProcess, Deadlocks};
+#[doc(hidden)]
+pub use dropped_by_exit::{dropping_state, is_dropped_by_exit};
 pub use error::{CallError, ReplyAddress};
 pub use inbound::Inbound;
 #[doc(hidden)]
 pub use owed_replies::{Moment, OwedReplies};
 pub use process_wait::ProcessWait;
-#[doc(hidden)]
-pub use queued_calls::{OpenCall, dropping_state, is_dropped_by_exit};
 pub use reply_future::{CallGuard, ReplyFuture};
 pub use reply_to::ReplyTo;
 pub use retry::Retry;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::cell::{CallStatus, Expiry, Generation, Reply, ReplyCell, ReplyReceiver};
-use super::{CallEdge, CallError, CallTime, OpenCall, ReplyTo, SkipReason, Wait};
+use super::{CallEdge, CallError, CallTime, ReplyTo, SkipReason, Wait};
 use crate::codec::{self, Payload, Wire};
 use crate::id::Creation;
 use crate::node::LocalNode;
@@ -99,9 +99,9 @@ impl<R> ReplyFuture<R> {
     /// Returns the call, unless it has been answered, has failed or has timed out.
     #[inline]
     #[must_use]
-    pub fn open_call(&self) -> Option<OpenCall> {
+    pub fn open_call(&self) -> Option<CallGuard> {
         let cell = self.0.cell()?;
-        Some(OpenCall(CallGuard::new(cell, cell.waiting()?)))
+        Some(CallGuard::new(cell, cell.waiting()?))
     }
 
     /// Takes the reply.
@@ -288,7 +288,9 @@ impl CallGuard {
         )
     }
 
-    pub(super) fn is_waiting(&self) -> bool {
+    /// Returns `true` until the call is answered, fails, or is found to have timed out.
+    #[must_use]
+    pub fn is_waiting(&self) -> bool {
         self.cell.status(self.generation) == CallStatus::Waiting
     }
 

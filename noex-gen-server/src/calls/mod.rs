@@ -26,6 +26,7 @@ mod options;
 mod queued_call;
 mod enqueued;
 mod detached;
+pub mod open_calls;
 pub(crate) mod enqueue;
 pub(crate) mod any_dest;
 pub(crate) mod enveloped;

@@ -5,11 +5,11 @@ use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use noex_core::call::{OpenCall, ReplyFuture, is_dropped_by_exit};
+use noex_core::call::{CallGuard, ReplyFuture, is_dropped_by_exit};
 use noex_core::{CallError, NodeLocal, Wire};
 
 use super::detached::Detached;
-use super::{AnyReply, Enqueued};
+use super::{AnyReply, Enqueued, open_calls};
 
 /// A future that waits for the reply to a call that is already queued. Created by
 /// [`Call::enqueue`](crate::Call::enqueue), and by the same method on the other call types.
@@ -115,7 +115,7 @@ impl<R: Send + 'static> QueuedCall<R> {
             return;
         }
         if let Some(call) = self.reply.open_call() {
-            call.delay_node_stop();
+            open_calls::add(call);
         }
         let reply = match &mut self.reply {
             Reply::Wire(reply, _) => without_caller(reply.take()),
@@ -143,7 +143,7 @@ impl<R> Drop for QueuedCall<R> {
 
 impl<R> Reply<R> {
     #[inline]
-    fn open_call(&self) -> Option<OpenCall> {
+    fn open_call(&self) -> Option<CallGuard> {
         match self {
             Self::Wire(reply, _) => reply.as_ref()?.open_call(),
             Self::Local(reply) => reply.as_ref()?.open_call(),
