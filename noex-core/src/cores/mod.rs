@@ -9,9 +9,7 @@
 mod padded;
 mod sharding;
 mod per_thread;
-mod counter;
 
-pub use counter::Counter;
 pub use padded::Padded;
 pub use per_thread::{PerThread, ThreadIndex};
 pub use sharding::Sharding;

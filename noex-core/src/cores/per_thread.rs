@@ -40,13 +40,17 @@ impl<T> PerThread<T> {
         self.of(ThreadIndex::current())
     }
 
+    /// Returns the value of `thread`.
     #[inline]
-    pub(super) fn of(&self, thread: ThreadIndex) -> &T {
+    #[must_use]
+    pub fn of(&self, thread: ThreadIndex) -> &T {
         // The length is a power of two.
         &self.0[usize::from(thread.0) & (self.0.len() - 1)]
     }
 
-    pub(crate) fn all(&self) -> &[T] {
+    /// Returns the values of all threads.
+    #[must_use]
+    pub fn all(&self) -> &[T] {
         &self.0
     }
 }

@@ -11,10 +11,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
 use dashmap::DashMap;
-use noex_core::cores::{Counter, Padded, PerThread, Sharding, ThreadIndex};
+use noex_core::cores::{Padded, PerThread, Sharding, ThreadIndex};
 use noex_core::sorted::SortedMap;
 use parking_lot::Mutex;
 
+use super::counter::Counter;
 use super::shared_value::SharedValue;
 
 /// How far the estimate of [`State::spared_size`] can be off.

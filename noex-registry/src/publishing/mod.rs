@@ -38,6 +38,7 @@ mod topic;
 mod backlogs;
 mod shared_value;
 mod copies;
+mod counter;
 
 #[cfg(test)]
 mod tests;

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use noex_core::cores::{Counter, Padded};
+use noex_core::cores::Padded;
 use noex_core::node::FloodHandler;
 use noex_core::stop_budget::HELD_TIMEOUT;
 use noex_core::{Creation, EventKind, LocalNode, WeakNode, codec, report};
@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::bucket::{Bucket, RELAYS};
 use super::copies::Copies;
+use super::counter::Counter;
 use super::limits::{Limits, UNREAD_MIN};
 use super::local_buckets::LocalBuckets;
 use super::message::Value;

@@ -19,13 +19,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::task::{Poll, Waker};
 
-use noex_core::cores::{Counter, Padded, Sharding, ThreadIndex};
+use noex_core::cores::{Padded, Sharding, ThreadIndex};
 use noex_core::process::wake;
 use parking_lot::{Mutex, MutexGuard};
 use slab::Slab;
 use smallvec::SmallVec;
 
 use super::backlogs::{Backlog, Backlogs};
+use super::counter::Counter;
 use super::shared_value::SharedValue;
 
 /// The size up to which a value counts as small.

@@ -2,12 +2,12 @@
 
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use super::{Padded, PerThread, Sharding, ThreadIndex};
+use noex_core::cores::{Padded, PerThread, Sharding, ThreadIndex};
 
 /// A sum with a part for each thread, and an estimate that is cheap to read. A thread only updates
 /// the estimate when its part has changed by more than a batch.
 #[derive(Debug)]
-pub struct Counter {
+pub(super) struct Counter {
     parts: PerThread<Padded<Part>>,
     batch: u64,
     /// The sum of [`Part::reported`].
@@ -24,58 +24,54 @@ struct Part {
 impl Counter {
     /// Creates a counter with an estimate that is off by at most `error_max`. Without sharding, the
     /// estimate is exact.
-    #[must_use]
-    pub fn new(sharding: Sharding, error_max: u64) -> Self {
-        let batch = match sharding {
-            Sharding::Off => 0,
-            Sharding::Workers(_) => error_max / sharding.thread_shards() as u64,
+    pub(super) fn new(sharding: Sharding, error_max: u64) -> Self {
+        let parts = PerThread::new(sharding, Padded::default);
+        let batch = if sharding == Sharding::Off {
+            0
+        } else {
+            error_max / parts.all().len() as u64
         };
         Self {
-            parts: PerThread::new(sharding, Padded::default),
+            parts,
             batch,
             estimate: Padded::default(),
         }
     }
 
     /// Adds to the part of `thread`.
-    pub fn add(&self, thread: ThreadIndex, amount: usize) {
+    pub(super) fn add(&self, thread: ThreadIndex, amount: usize) {
         self.change(thread, amount as i64);
     }
 
     /// Subtracts from the part of `thread`.
-    pub fn subtract(&self, thread: ThreadIndex, amount: usize) {
+    pub(super) fn subtract(&self, thread: ThreadIndex, amount: usize) {
         self.change(thread, -(amount as i64));
     }
 
     /// Returns `true` if the part of `thread` is zero.
-    #[must_use]
-    pub fn is_zero_for(&self, thread: ThreadIndex) -> bool {
+    pub(super) fn is_zero_for(&self, thread: ThreadIndex) -> bool {
         self.parts.of(thread).value.load(Ordering::Relaxed) == 0
     }
 
     /// Returns the sum, give or take [`error_max`](Self::error_max).
-    #[must_use]
-    pub fn estimate(&self) -> u64 {
+    pub(super) fn estimate(&self) -> u64 {
         u64::try_from(self.estimate.load(Ordering::Relaxed)).unwrap_or(0)
     }
 
     /// Returns how far the estimate can be off, apart from changes that are in progress.
-    #[must_use]
-    pub fn error_max(&self) -> u64 {
+    pub(super) fn error_max(&self) -> u64 {
         self.batch * self.parts.all().len() as u64
     }
 
     /// Returns the exact sum. This reads a cache line of each thread.
-    #[must_use]
-    pub fn sum(&self) -> u64 {
+    pub(super) fn sum(&self) -> u64 {
         let parts = self.parts.all().iter();
         let sum: i64 = parts.map(|part| part.value.load(Ordering::Relaxed)).sum();
         u64::try_from(sum).unwrap_or(0)
     }
 
     /// Returns `true` if the exact sum is above `limit`. This is cheap while it is far below.
-    #[must_use]
-    pub fn exceeds(&self, limit: usize) -> bool {
+    pub(super) fn exceeds(&self, limit: usize) -> bool {
         let limit = limit as u64;
         self.estimate() + self.error_max() > limit && self.sum() > limit
     }
