@@ -95,7 +95,7 @@ pub use node::{LocalNode, NameError, NodeDownReason, Peer, PeerEvent, WeakNode};
 #[doc(hidden)]
 pub use os::{memory, setting, units};
 pub use process::current_pid;
-pub use router::{NoRouter, RouteError, Router};
+pub use router::{RouteError, Router};
 pub use server_name::is_internal;
 pub use share::{Share, ShareError};
 pub use signal::{Encoded, Signal, Target};

@@ -124,9 +124,8 @@ pub enum RouteError {
 crate::exit_reason_from!(RouteError);
 
 /// The router of a node without a cluster. It reaches no other node.
-#[derive(Debug, Clone, Copy, Default)]
-#[non_exhaustive]
-pub struct NoRouter;
+#[derive(Debug)]
+pub(crate) struct NoRouter;
 
 impl Router for NoRouter {
     fn route(&self, _to: &Target, _signal: Signal) -> Result<(), RouteError> {

@@ -52,7 +52,7 @@ pub enum CopiedReply {
 }
 
 /// The maximum size of the encoded reply in a [`CopiedReply`], which is stored.
-pub const COPIED_REPLY_SIZE_MAX: usize = 256 << 10;
+pub(crate) const COPIED_REPLY_SIZE_MAX: usize = 256 << 10;
 
 /// A future that sends a cast. It may have to wait, but only for a limited time.
 type Cast = Contained<Pin<Box<dyn Future<Output = ()> + Send>>>;

@@ -185,8 +185,7 @@ impl StopBudget {
     }
 
     /// Returns `true` if the time counts from the last progress.
-    #[must_use]
-    pub const fn is_lifted(self) -> bool {
+    pub(crate) const fn is_lifted(self) -> bool {
         self.is_lifted
     }
 

@@ -77,9 +77,7 @@ impl MessageKind {
     }
 
     /// Returns the kind of an item that is neither a call nor a cast.
-    #[doc(hidden)]
-    #[must_use]
-    pub const fn of_info(info: &Info) -> Self {
+    pub(crate) const fn of_info(info: &Info) -> Self {
         match info {
             Info::Down(_) => Self::Down,
             Info::Exit(_) => Self::Exit,

@@ -380,7 +380,7 @@ impl LocalNode {
     /// Removes the router. No other node can be reached then.
     #[doc(hidden)]
     pub fn detach(&self) {
-        self.attach(Arc::new(NoRouter::default()));
+        self.attach(Arc::new(NoRouter));
     }
 
     /// Returns the router.

@@ -45,7 +45,7 @@ impl<'a, K, V> OccupiedEntry<'a, K, V> {
         &mut self.chunks.at_mut(self.place).1
     }
 
-    pub fn into_mut(self) -> &'a mut V {
+    pub(crate) fn into_mut(self) -> &'a mut V {
         &mut self.chunks.at_mut(self.place).1
     }
 
