@@ -8,7 +8,8 @@ use std::thread;
 use crate::process::current_process;
 
 thread_local! {
-    /// Whether this thread is dropping the state of a server that has stopped.
+    /// Whether this thread is dropping the state of a server that has stopped. The state can
+    /// outlive its process, so the phase of the current process does not tell.
     static IS_DROPPING_STATE: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -32,7 +33,8 @@ pub fn is_dropped_by_exit() -> bool {
     };
     let mailbox = process.mailbox();
     if process.is_server() {
-        mailbox.header.is_exiting() || thread::panicking() || mailbox.is_sealed()
+        // A panic drops the state before any code can enter the phase.
+        mailbox.is_exiting() || thread::panicking()
     } else {
         // The program has cancelled any other task on purpose.
         mailbox.has_lost_parent()

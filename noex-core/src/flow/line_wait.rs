@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::mailbox::Line;
+use super::line::Line;
 
 /// The wait of one message. Its methods lock the line, so the line's lock must not be held.
 #[derive(Debug)]

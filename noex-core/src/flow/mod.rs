@@ -6,8 +6,10 @@
 //! wait.
 
 mod message_flow;
+mod line;
 mod line_wait;
 mod waiting;
 
+pub use line::Line;
 pub use message_flow::{Account, MessageFlow, Order};
 pub use waiting::{Deferred, Waiting, defer, pause};

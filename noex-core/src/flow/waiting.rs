@@ -6,8 +6,8 @@ use std::task::{Context, Poll, Waker};
 
 use parking_lot::Mutex;
 
+use super::line::Line;
 use super::line_wait::LineWait;
-use crate::mailbox::Line;
 use crate::process::wake;
 use crate::signal::{Calls, Encoded};
 use crate::{CallError, LocalNode};

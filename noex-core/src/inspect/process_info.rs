@@ -172,7 +172,7 @@ impl dyn AnyProcess {
 
     pub(super) fn status(&self) -> Status {
         let mailbox = self.mailbox();
-        if mailbox.is_closed() || mailbox.header.is_exiting() {
+        if mailbox.is_closed() || mailbox.header.is_asked_to_exit() {
             Status::Exiting
         } else if mailbox.header.is_suspended() {
             Status::Suspended

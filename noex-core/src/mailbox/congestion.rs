@@ -49,7 +49,7 @@ impl AnyMailbox<'_> {
     fn reorder(&self, batch: &mut dyn AnyBatch, waker: &Waker) -> bool {
         let mut locked = self.locked.lock();
         // Ignore congestion once the process is about to stop, so that it handles all its messages.
-        if locked.state.sealed {
+        if locked.state.phase.is_sealed() {
             return true;
         }
         let handled = locked.state.received - batch.len() as u64;

@@ -10,6 +10,7 @@ use super::congestion::Congestion;
 use super::kept::Restart;
 use super::late_casts::LateCasts;
 use super::overload::Behind;
+use super::phase::Phase;
 use super::pool_worker::PoolWorker;
 use super::shared::Header;
 use super::{AnyMailbox, Exit, Info};
@@ -251,7 +252,7 @@ impl AnyMailbox<'_> {
         observer: ReplyTo<ExitReason>,
     ) -> Result<(), (ReplyTo<ExitReason>, ExitReason)> {
         let mut locked = self.locked.lock();
-        if locked.state.ended {
+        if locked.state.phase.has_ended() {
             let reason = locked
                 .state
                 .control
@@ -272,11 +273,11 @@ impl AnyMailbox<'_> {
         observer: ReplyTo<ExitReason>,
     ) -> Result<(), ReplyTo<ExitReason>> {
         let mut locked = self.locked.lock();
-        if locked.state.ended {
+        if locked.state.phase.has_ended() {
             return Err(observer);
         }
         locked.state.control().observers.add(observer);
-        if !locked.state.closed {
+        if !locked.state.phase.is_closed() {
             self.enqueue_info(locked, Box::new(Info::Stop(reason)));
         }
         Ok(())
@@ -286,7 +287,7 @@ impl AnyMailbox<'_> {
     /// process must already have been removed from the node's table.
     pub(crate) fn end(&self, reason: &ExitReason) -> Observers {
         let mut locked = self.locked.lock();
-        locked.state.ended = true;
+        locked.state.phase.advance(Phase::Ended);
         let mut control = locked.state.control.take();
         locked.state.control = match &mut control {
             Some(control) => control.remains(reason),
@@ -332,7 +333,7 @@ impl AnyMailbox<'_> {
     /// Adds an owned child, unless the mailbox is closed. Forgets ended ones from time to time.
     pub(crate) fn add_owned(&self, child: OwnedChild, is_alive: &dyn Fn(Pid) -> bool) -> bool {
         let mut locked = self.locked.lock();
-        if locked.state.closed {
+        if locked.state.phase.is_closed() {
             return false;
         }
         let owned = &mut locked.state.extras().owned;
@@ -347,7 +348,7 @@ impl AnyMailbox<'_> {
 
     pub(crate) fn mark_lost_parent(&self) {
         let mut locked = self.locked.lock();
-        if !locked.state.ended {
+        if !locked.state.phase.has_ended() {
             locked.state.control().has_lost_parent = true;
         }
     }
@@ -486,13 +487,14 @@ impl AnyMailbox<'_> {
         note: impl FnOnce(&mut Control, bool),
     ) {
         let mut locked = self.locked.lock();
-        if locked.state.ended {
+        if locked.state.phase.has_ended() {
             return;
         }
-        let is_open = !locked.state.closed;
+        let is_open = !locked.state.phase.is_closed();
+        locked.state.phase.advance(Phase::Exiting);
         let control = locked.state.control();
         control.is_killed |= is_kill;
-        note(control, is_open && !self.header.is_exiting());
+        note(control, is_open && !self.header.is_asked_to_exit());
         if is_open {
             control.exit.get_or_insert(reason);
             self.header.control_flags.fetch_or(EXIT, Ordering::Release);
@@ -508,7 +510,7 @@ impl AnyMailbox<'_> {
     /// Changes the notes about the exit of the process, unless it has ended.
     pub(crate) fn change_exit_notes(&self, change: impl FnOnce(&mut ExitNotes)) {
         let mut locked = self.locked.lock();
-        if !locked.state.ended {
+        if !locked.state.phase.has_ended() {
             change(locked.state.extras().exit_notes.get_or_insert_default());
         }
     }
@@ -557,7 +559,7 @@ impl AnyMailbox<'_> {
     /// is closed.
     fn set_control(&self, flag: u8, change: impl FnOnce(&mut Control)) -> bool {
         let mut locked = self.locked.lock();
-        if locked.state.closed {
+        if locked.state.phase.is_closed() {
             return false;
         }
         change(locked.state.control());
@@ -570,7 +572,7 @@ impl AnyMailbox<'_> {
     /// closed.
     fn set_control_flags(&self, set: u8, clear: u8) -> bool {
         let locked = self.locked.lock();
-        if locked.state.closed {
+        if locked.state.phase.is_closed() {
             return false;
         }
         self.header.control_flags.fetch_or(set, Ordering::Release);
@@ -616,7 +618,7 @@ impl Header {
         self.control_flags.load(Ordering::Acquire)
     }
 
-    pub(crate) fn is_exiting(&self) -> bool {
+    pub(crate) fn is_asked_to_exit(&self) -> bool {
         self.control_flags() & EXIT != 0
     }
 

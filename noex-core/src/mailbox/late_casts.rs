@@ -38,7 +38,7 @@ impl AnyMailbox<'_> {
     pub(crate) fn refuse_late_casts(&self) {
         let pressure = &self.header.pressure;
         let mut locked = self.locked.lock();
-        if locked.state.closed || pressure.load(Ordering::Relaxed) & INHERITED != 0 {
+        if locked.state.phase.is_closed() || pressure.load(Ordering::Relaxed) & INHERITED != 0 {
             return;
         }
         let late_casts = &mut locked.state.control().late_casts;
@@ -56,7 +56,8 @@ impl AnyMailbox<'_> {
 
     fn refuses_cast(&self) -> bool {
         let state = &mut self.locked.lock().state;
-        state.sealed || (self.header.is_stop_queued() && self.header.refuses_late_cast(state))
+        state.phase.is_sealed()
+            || (self.header.is_stop_queued() && self.header.refuses_late_cast(state))
     }
 }
 

@@ -4,10 +4,10 @@
 //! outside of that lock. `push.rs` is the senders' side. `take.rs` is the receiver's side, which
 //! takes all queued messages at once. `claim.rs` and `senders.rs` give room to the senders that wait
 //! for it, in their order. `control.rs` contains the requests that bypass the queue.
+//! `phase.rs` has the phases of an exit, which decide what is still accepted.
 //! `late_casts.rs` refuses the casts that a stopping server would not handle.
 //! `kept.rs` passes the messages of a supervised child to its next process.
 //! `overload.rs` refuses the calls that a server can't answer in time, by the rules in `lag.rs`.
-//! `line.rs` has the rules for the calls that wait for room on another node.
 //! Messages for handlers keep their order, but a request to end the process overtakes them.
 //! `call/cell/models/mod.rs` shows how to run the loom models.
 //!
@@ -24,6 +24,7 @@ mod models;
 mod push;
 mod queue;
 mod shared;
+mod phase;
 mod take;
 mod congestion;
 mod control;
@@ -38,14 +39,12 @@ mod answer_times;
 mod deferred_replies;
 mod waits;
 mod lag;
-mod line;
 mod overload;
 mod pool_lag;
 
 #[doc(hidden)]
 pub use claim::RoomClaim;
 pub use incoming::{Down, Exit, Incoming, Info};
-pub use line::Line;
 #[doc(hidden)]
 pub use overload::{Overload, RefusableKind};
 #[doc(hidden)]

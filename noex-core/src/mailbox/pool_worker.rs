@@ -61,7 +61,7 @@ impl<M> Mailbox<M> {
 impl AnyMailbox<'_> {
     fn poll_idle(&self, cx: &Context<'_>) -> Poll<Result<(), PushError<()>>> {
         let mut locked = self.locked.lock();
-        if locked.state.sealed {
+        if locked.state.phase.is_sealed() {
             return Poll::Ready(Err(PushError::Closed(())));
         }
         let worker = &mut locked.state.extras().pool_worker;

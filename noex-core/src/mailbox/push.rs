@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::incoming::ItemRef;
 use super::items::{AnyItems, Items};
+use super::phase::Phase;
 use super::shared::{CLAIMED, Guard, Header, STOP_QUEUED, Shared, State, saturating_u32};
 use super::{
     AnyMailbox, CAPACITY_DEFAULT, Incoming, Info, Mailbox, Overflow, PushError, RoomClaim,
@@ -110,7 +111,7 @@ impl<M> Mailbox<M> {
     /// Queues an item, even if the mailbox is full. Returns `false` if the process has exited.
     pub fn force_push(&self, item: Incoming<M>) -> bool {
         let mut locked = self.locked.lock();
-        if locked.state.closed {
+        if locked.state.phase.is_closed() {
             drop(locked);
             drop_contained(item);
             return false;
@@ -148,7 +149,7 @@ impl<M> Mailbox<M> {
     ) -> Result<(), PushError<M>> {
         let mut locked = self.locked.lock();
         let header = &self.header;
-        if locked.state.sealed
+        if locked.state.phase.is_sealed()
             || locked.state.restart().is_some()
             || !header.has_room(locked.items.len())
             || header.pressure.load(Ordering::Relaxed) & (CLAIMED | STOP_QUEUED) != 0
@@ -201,7 +202,9 @@ impl AnyMailbox<'_> {
         header.report_capacity(&message);
 
         let mut locked = self.locked.lock();
-        if locked.state.sealed || (message.is_call() && header.refuses_calls(&mut locked.state)) {
+        if locked.state.phase.is_sealed()
+            || (message.is_call() && header.refuses_calls(&mut locked.state))
+        {
             return Err(PushError::Closed(message));
         }
         if message.protocol() == Encoded::WAKE_UP_PROTOCOL && has_wake_up(&locked.items) {
@@ -231,7 +234,7 @@ impl AnyMailbox<'_> {
         }
 
         let mut locked = self.locked.lock();
-        if locked.state.sealed {
+        if locked.state.phase.is_sealed() {
             return;
         }
         header
@@ -248,7 +251,8 @@ impl AnyMailbox<'_> {
     pub(crate) fn push_flood(&self, from: Creation, payload: Bytes) -> bool {
         let size = saturating_u32(payload.len());
         let locked = self.locked.lock();
-        if locked.state.closed || !self.header.has_room_for(locked.items.len(), size, 0) {
+        if locked.state.phase.is_closed() || !self.header.has_room_for(locked.items.len(), size, 0)
+        {
             return false;
         }
         self.enqueue_info(locked, Box::new(Info::Flood { from, payload }));
@@ -259,7 +263,7 @@ impl AnyMailbox<'_> {
     pub(crate) fn push_info(&self, info: Info) -> bool {
         let info = Box::new(info);
         let locked = self.locked.lock();
-        if locked.state.closed {
+        if locked.state.phase.is_closed() {
             drop(locked);
             drop_contained(info);
             return false;
@@ -279,7 +283,7 @@ impl AnyMailbox<'_> {
     /// Refuses further messages. Returns the number of items in the queue.
     pub(crate) fn seal(&self) -> usize {
         let mut locked = self.locked.lock();
-        locked.state.sealed = true;
+        locked.state.phase.advance(Phase::Sealed);
         let queued = locked.items.len();
         self.wake_senders(locked, queued);
         queued
@@ -326,7 +330,7 @@ impl Header {
         queued: usize,
         if_full: IfFull<'_>,
     ) -> Admission {
-        if state.sealed || (kind == MessageKind::Call && self.refuses_calls(state)) {
+        if state.phase.is_sealed() || (kind == MessageKind::Call && self.refuses_calls(state)) {
             return Admission::Closed;
         }
         if self.is_stop_queued() && kind == MessageKind::Cast && self.refuses_late_cast(state) {

@@ -7,6 +7,7 @@ use std::task::Waker;
 use super::Overflow;
 use super::control::{Control, MailboxExtras, UNBOUND};
 use super::items::AnyItems;
+use super::phase::Phase;
 use crate::inspect::{LastKind, MailboxInfo};
 use crate::sync::{AtomicBool, AtomicU8, AtomicU32, Mutex, MutexGuard, Ordering};
 
@@ -26,7 +27,7 @@ pub(super) const BEHIND: u8 = 2;
 /// A flag of [`Header::pressure`]: a sender may have a [claim](super::RoomClaim).
 pub(super) const CLAIMED: u8 = 4;
 
-/// A flag of [`Header::pressure`]: a copy of [`State::closed`].
+/// A flag of [`Header::pressure`]: the process has reached [`Phase::Closed`].
 pub(super) const CLOSED: u8 = 8;
 
 /// A flag of [`Header::pressure`]: a stopping node watches whether the process makes progress. Like
@@ -103,13 +104,7 @@ pub(super) struct State {
     pub(super) received: u64,
     pub(super) high_water: u32,
     pub(super) overflow: Overflow,
-    /// Whether new messages are refused, because the process is about to end or has ended.
-    pub(super) sealed: bool,
-    /// Whether all new items are refused, including `Info` items, because the process has ended.
-    pub(super) closed: bool,
-    /// Whether links and monitors have been notified of the exit. No more observers are accepted
-    /// then.
-    pub(super) ended: bool,
+    pub(super) phase: Phase,
     pub(super) control: Option<Box<Control>>,
 }
 
@@ -151,13 +146,18 @@ impl AnyMailbox<'_> {
             .fetch_or(STOP_QUEUED, Ordering::Relaxed);
     }
 
+    /// Returns `true` from the moment at which the process is asked to exit, or begins to by itself.
+    pub(crate) fn is_exiting(&self) -> bool {
+        self.locked.lock().state.phase.is_exiting()
+    }
+
     pub(crate) fn is_closed(&self) -> bool {
-        self.locked.lock().state.closed
+        self.locked.lock().state.phase.is_closed()
     }
 
     #[inline]
     pub(crate) fn is_sealed(&self) -> bool {
-        self.locked.lock().state.sealed
+        self.locked.lock().state.phase.is_sealed()
     }
 
     pub(super) fn is_refusing(&self) -> bool {
@@ -254,9 +254,7 @@ impl State {
             received: 0,
             high_water: 0,
             overflow,
-            sealed: false,
-            closed: false,
-            ended: false,
+            phase: Phase::Running,
             control: None,
         }
     }

@@ -6,6 +6,7 @@ use std::task::{Context, Poll};
 use super::control::Wakers;
 use super::incoming::ItemRef;
 use super::items::{AnyItems, Items};
+use super::phase::Phase;
 use super::shared::{
     CLOSED, Guard, Header, Locked, NOT_PRESSURE, ROOM_WANTED, Shared, State, saturating_u32,
 };
@@ -302,7 +303,7 @@ impl Header {
 
     #[cold]
     fn take_senders(&self, state: &mut State, queued: usize) -> Wakers {
-        let is_sealed = state.sealed;
+        let is_sealed = state.phase.is_sealed();
         let free = if is_sealed {
             usize::MAX
         } else {
@@ -322,8 +323,7 @@ impl Header {
     /// Refuses all further items. The caller must drop the result after releasing the lock.
     #[inline]
     fn close(&self, state: &mut State) -> impl Sized + use<> {
-        state.sealed = true;
-        state.closed = true;
+        state.phase.advance(Phase::Closed);
         self.pressure.fetch_or(CLOSED, Ordering::Relaxed);
         let waiting = state.control.as_mut().map(|control| control.close());
         self.publish_batch_len(0);

@@ -39,7 +39,7 @@ impl AnyMailbox<'_> {
         if !self.header.is_unawaited() || state.received > 0 {
             return Poll::Ready(CallError::NoProcess);
         }
-        if state.ended {
+        if state.phase.has_ended() {
             let reason = state.control.as_ref().and_then(|left| left.exit.clone());
             return Poll::Ready(CallError::Exited(reason.unwrap_or(ExitReason::Normal)));
         }

@@ -54,7 +54,7 @@ pub(super) fn finish(
 /// Performs the steps after the wait for tasks, threads and children.
 fn announce(process: &Arc<dyn AnyProcess>, reason: &ExitReason, unanswered: Vec<Unanswered>) {
     // An exit request can have replaced a failure with an orderly reason, or have come too late.
-    let failed = if !reason.is_orderly() || process.mailbox().header.is_exiting() {
+    let failed = if !reason.is_orderly() || process.mailbox().header.is_asked_to_exit() {
         FailedExit::of(&**process, reason)
     } else {
         None

@@ -5,7 +5,7 @@ use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use noex_core::mailbox::Line;
+use noex_core::flow::Line;
 use noex_core::{CallError, Encoded, LocalNode};
 use noex_gen_server::mail::Mail;
 use parking_lot::Mutex;

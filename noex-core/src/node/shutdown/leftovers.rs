@@ -96,7 +96,7 @@ impl LocalNode {
         for task in tasks {
             // The queued calls of a task stay open, unless the program has cancelled it.
             if let Some(process) = self.process(task)
-                && !process.mailbox().header.is_exiting()
+                && !process.mailbox().header.is_asked_to_exit()
             {
                 process.mailbox().mark_lost_parent();
             }

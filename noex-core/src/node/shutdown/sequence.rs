@@ -261,7 +261,7 @@ impl LocalNode {
 
     fn is_exiting(&self, pid: Pid) -> bool {
         self.process(pid)
-            .is_some_and(|process| process.mailbox().header.is_exiting())
+            .is_some_and(|process| process.mailbox().header.is_asked_to_exit())
     }
 
     fn log_together(&self, roots: &[Root]) {
