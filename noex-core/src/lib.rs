@@ -57,7 +57,6 @@ pub mod log;
 #[doc(hidden)]
 pub mod trace;
 pub mod inspect;
-mod server_name;
 
 pub mod task;
 #[doc(hidden)]
@@ -96,7 +95,6 @@ pub use node::{LocalNode, NameError, NodeDownReason, Peer, PeerEvent, WeakNode};
 pub use os::{memory, setting, units};
 pub use process::current_pid;
 pub use router::{RouteError, Router};
-pub use server_name::is_internal;
 pub use share::{Share, ShareError};
 pub use signal::{Encoded, Signal, Target};
 #[doc(inline)]

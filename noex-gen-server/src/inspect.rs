@@ -127,6 +127,7 @@ impl<S: GenServer> fmt::Debug for Inspect<'_, S> {
 pub(crate) const fn process_type<S: GenServer>() -> &'static ProcessType {
     const {
         &ProcessType::server::<S>(kind_of::<S>, name_of::<S>)
+            .internal(S::__IS_INTERNAL)
             .with_terminate(skipped_terminate::<S>())
             .with_kept_state(S::STATE_CODEC.is_some() || is_durable::<S>())
             .with_events(S::OWN_EVENTS.is_some())
@@ -141,6 +142,12 @@ pub(crate) const fn supervised_type<S: GenServer>(keep: Keep) -> &'static Proces
             const { &process_type::<S>().supervised::<Request<S>>(Keep::AfterFailure) }
         }
     }
+}
+
+/// Returns `true` if `pid` is a running server of noex itself.
+pub(crate) fn is_internal(node: &LocalNode, pid: Pid) -> bool {
+    node.process_summary(pid)
+        .is_some_and(|process| process.is_internal)
 }
 
 /// As in OTP, a hand-written `terminate` may be meant only for the server's own stops. Skipping it

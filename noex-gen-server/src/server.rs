@@ -148,6 +148,10 @@ pub trait GenServer: Sized + Send + 'static {
     #[doc(hidden)]
     const IS_LOCAL: bool = false;
 
+    /// Whether this is a server of noex itself, whose messages and failures are not the program's.
+    #[doc(hidden)]
+    const __IS_INTERNAL: bool = false;
+
     /// `false` if [`protocols`](Self::protocols) is known to be empty.
     #[doc(hidden)]
     const __MAY_HAVE_PROTOCOLS: bool = true;

@@ -67,6 +67,8 @@ impl GenServer for QueryServer {
     type Call = (Query, ReplyTo<Answer>);
     type Cast = ();
 
+    const __IS_INTERNAL: bool = true;
+
     async fn init(state: Arc<State>, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         Ok(Self { state })
     }

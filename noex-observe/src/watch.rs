@@ -10,7 +10,6 @@ use noex_core::inspect::{ProcessSummary, Status};
 use noex_core::{CallError, EventKind, LocalNode, Pid, report, task};
 use noex_durable::Store;
 use noex_gen_server::call_stats;
-use noex_gen_server::ending::is_internal;
 use noex_gen_server::versions::{Catalog, CatalogEntry};
 use noex_placement::share_of;
 use noex_supervisor::parts::{PoolBacklog, pool_backlogs};
@@ -22,7 +21,7 @@ use crate::failures::{Category, Kind};
 use crate::processes::{self, names_of, unblock};
 use crate::state::{ServerTotals, ServerType, State};
 use crate::trouble::{CallCounts, History, Reading, ReportLimiter};
-use crate::work::{Work, is_of_program};
+use crate::work::Work;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -132,7 +131,7 @@ impl Scanner {
             let is_handling = process.server.is_some() && process.status == Status::Handling;
             // On a node that stops, a supervisor waits for its servers, and a queue for its jobs.
             // These are reported instead.
-            let is_waiting = node.is_draining() && is_internal(&server_type(&process));
+            let is_waiting = node.is_draining() && process.is_internal;
             let reading = Reading {
                 len: mailbox.len,
                 capacity: mailbox.capacity,
@@ -146,7 +145,7 @@ impl Scanner {
             let before = histories.get(&pid).copied().unwrap_or_default();
             let history = before.after(reading, elapsed);
             census.add(&process, history);
-            if is_of_program(process.server.as_deref()) {
+            if process.server.is_some() && !process.is_internal {
                 self.work.messages += mailbox.handled;
                 self.count_delays(node, &process, before, history);
             }
@@ -222,7 +221,7 @@ impl Scanner {
             let handling = process.last_message;
             let busy_for = history.busy_for;
             let key = key();
-            let advice = if is_internal(server) {
+            let advice = if process.is_internal {
                 "it is a part of noex, and waits for a server that is slow to start, stop or move, \
                  or for the store"
             } else {
@@ -277,7 +276,7 @@ impl Scanner {
 fn may_need_store(node: &LocalNode, process: &ProcessSummary, catalog: &[CatalogEntry]) -> bool {
     let server = server_type(process);
     let is_storable = |entry: &CatalogEntry| entry.server == server && entry.format.is_some();
-    node.has_key(process.pid) || is_internal(&server) || catalog.iter().any(is_storable)
+    node.has_key(process.pid) || process.is_internal || catalog.iter().any(is_storable)
 }
 
 /// Returns the server type under which the mailbox of `process` is reported. The queue of a pool

@@ -63,6 +63,8 @@ impl GenServer for Witness {
     type Call = ();
     type Cast = Vec<LastEvent>;
 
+    const __IS_INTERNAL: bool = true;
+
     async fn init(state: Arc<State>, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         Ok(Self { state })
     }

@@ -10,7 +10,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use noex_core::id::EncodedKey;
 use noex_core::{EventKind, ExitReason, LocalNode};
 use noex_durable::Blame;
-use noex_gen_server::ending::is_internal;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -91,24 +90,21 @@ impl Ended {
             self.entity_messages.fetch_add(handled, Relaxed);
         }
         let is_error = matches!(reason, ExitReason::Panic(_) | ExitReason::Error(_));
-        if is_error && Blame::of(reason) == Blame::Server && !server.is_some_and(is_internal) {
+        if is_error && Blame::of(reason) == Blame::Server {
             self.failures.fetch_add(1, Relaxed);
             // A failed start or task has taken no message, but was an attempt too.
             self.messages.fetch_add(handled.max(1), Relaxed);
             let category = Category::new(Kind::End, server.unwrap_or("tasks"));
             self.log.lock().add_one(category, key.map(|key| &*key.0));
-        } else if is_of_program(server) {
+        } else if server.is_some() {
             self.messages.fetch_add(handled, Relaxed);
         }
     }
 }
 
-pub(crate) fn is_of_program(server: Option<&str>) -> bool {
-    server.is_some_and(|server| !is_internal(server))
-}
-
 #[cfg(test)]
 mod tests {
+    use noex_core::inspect::{MessageKind, ProcessType};
     use noex_core::process::SpawnOptions;
     use noex_durable::Eviction;
 
@@ -125,7 +121,6 @@ mod tests {
         let error = ExitReason::error("no disk");
         assert_eq!(counts("shop::Cart", 7, &error), [7, 1]);
         assert_eq!(counts("shop::Cart", 0, &error), [1, 1]);
-        assert_eq!(counts("noex_supervisor::Supervisor", 7, &error), [0, 0]);
         for reason in [
             ExitReason::Moved,
             ExitReason::NoConnection,
@@ -133,6 +128,19 @@ mod tests {
         ] {
             assert_eq!(counts("shop::Cart", 7, &reason), [7, 0]);
         }
+    }
+
+    #[tokio::test]
+    async fn the_failure_of_a_server_of_noex_is_not_counted() {
+        const INTERNAL: ProcessType =
+            ProcessType::server::<()>(|_| MessageKind::Message, |_| None).internal(true);
+        let node = LocalNode::start("a@h:1".parse().unwrap());
+        let ended = Ended::of(&node);
+        let mut options = SpawnOptions::default();
+        options.process_type = &INTERNAL;
+        let process = node.spawn::<(), _, _>(options, |_| async { ExitReason::error("no disk") });
+        process.ended().await;
+        assert_eq!(ended.failures.load(Relaxed), 0);
     }
 
     #[tokio::test]

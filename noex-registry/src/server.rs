@@ -39,6 +39,8 @@ impl GenServer for RegistryServer {
     type Call = Never;
     type Cast = Envelope;
 
+    const __IS_INTERNAL: bool = true;
+
     async fn init(registry: Arc<Registry>, cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         registry.published().relay.open(cx.node(), &registry);
         registry.server_started(cx.node(), cx.pid());

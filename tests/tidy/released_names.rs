@@ -55,6 +55,13 @@ fn the_servers_of_noex_keep_their_paths() {
 }
 
 #[test]
+fn the_servers_of_noex_are_marked_as_internal() {
+    for (path, block) in servers(&Files::read()) {
+        assert!(block.contains("__IS_INTERNAL: bool = true"), "{path}");
+    }
+}
+
+#[test]
 fn the_labels_of_metrics_keep_their_names() {
     let released = "cause child entity error event function kind le message node outcome peer \
                     place program_version reason server status supervisor version";

@@ -298,6 +298,8 @@ pub struct ProcessType {
     pub(crate) has_events: bool,
     /// Whether a stop moves or stores the state.
     pub(crate) keeps_state: bool,
+    /// Whether it is a server of noex itself, and not one of the program.
+    pub(crate) is_internal: bool,
     /// Set for a supervised child.
     pub(crate) keeping: Option<Keeping>,
 }
@@ -312,6 +314,7 @@ impl ProcessType {
         skipped_terminate: None,
         has_events: false,
         keeps_state: false,
+        is_internal: false,
         keeping: None,
     };
 
@@ -331,8 +334,17 @@ impl ProcessType {
             skipped_terminate: None,
             has_events: false,
             keeps_state: false,
+            is_internal: false,
             keeping: None,
         }
+    }
+
+    /// Sets whether it is a server of noex itself.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn internal(mut self, is_internal: bool) -> Self {
+        self.is_internal = is_internal;
+        self
     }
 
     /// Sets the event to report if an exit signal skips the `terminate` method of the server.

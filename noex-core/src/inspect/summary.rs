@@ -31,6 +31,10 @@ pub struct ProcessSummary {
     pub parent: Option<Pid>,
     /// How long the process has been running.
     pub uptime: Duration,
+    /// Whether it is a server of noex itself. Only known on the node of the process.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub is_internal: bool,
 }
 
 impl LocalNode {
@@ -50,6 +54,7 @@ impl LocalNode {
             memory: size_of_val(&*process) + origin.process_type().state_size + mailbox.bytes,
             parent: process.parent(),
             uptime: process.age(),
+            is_internal: origin.process_type().is_internal,
         })
     }
 

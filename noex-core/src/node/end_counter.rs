@@ -11,7 +11,8 @@ pub(super) type EndCounter =
 
 impl LocalNode {
     /// Calls `count` for each process that no longer runs, with the type of its server, its key, the
-    /// number of its messages and its exit reason. It must not block. Later calls have no effect.
+    /// number of its messages and its exit reason. The servers of noex itself are left out. `count`
+    /// must not block. Later calls have no effect.
     #[doc(hidden)]
     pub fn count_ends(
         &self,
@@ -26,6 +27,9 @@ impl LocalNode {
             return;
         };
         let process_type = process.origin().process_type();
+        if process_type.is_internal {
+            return;
+        }
         let handled = process.mailbox().info().handled;
         count(process_type.server_type(), process.key(), handled, reason);
     }

@@ -39,6 +39,7 @@ pub(super) struct Identity {
     pub(super) pid: Pid,
     pub(super) server: Option<&'static str>,
     pub(super) name: Option<Arc<str>>,
+    pub(super) is_server_of_program: bool,
 }
 
 impl ExitNotes {
@@ -66,6 +67,7 @@ impl Failure {
             pid,
             server: None,
             name: None,
+            is_server_of_program: false,
         };
         Self { process, reason }
     }

@@ -11,7 +11,6 @@ use crate::exit::ExitReason;
 use crate::id::{EncodedKey, Pid};
 use crate::mailbox::Exit;
 use crate::node::LocalNode;
-use crate::server_name::is_internal;
 use crate::{EventKind, report};
 
 /// The exit of a process, with the failure that has caused it.
@@ -57,7 +56,7 @@ impl FailedExit {
     /// Logs the exit, because no other process has taken it.
     pub(crate) fn report(&self, node: &LocalNode) {
         let first = &self.failure.process;
-        if !self.process.is_server_of_program() && !first.is_server_of_program() {
+        if !self.process.is_server_of_program && !first.is_server_of_program {
             return;
         }
         if first.pid == self.process.pid {
@@ -75,10 +74,12 @@ impl FailedExit {
         let reason = &self.failure.reason;
         // A durable server wraps the reason in another one.
         let is_shown = exit.to_string().contains(&reason.to_string());
-        if is_shown || self.is_logged_elsewhere() || !self.process.is_server_of_program() {
+        if is_shown || self.is_logged_elsewhere() || !self.process.is_server_of_program {
             return;
         }
-        let Identity { pid, server, name } = &self.process;
+        let Identity {
+            pid, server, name, ..
+        } = &self.process;
         let name = name.as_deref();
         report!(
             warn, node, EventKind::ExitUnhandled, %pid, server?, name?, %reason, %exit,
@@ -96,7 +97,9 @@ impl FailedExit {
         if self.is_logged_elsewhere() {
             return;
         }
-        let Identity { pid, server, name } = &self.process;
+        let Identity {
+            pid, server, name, ..
+        } = &self.process;
         let name = name.as_deref();
         let reason = &self.failure.reason;
 
@@ -114,7 +117,9 @@ impl FailedExit {
     }
 
     fn report_tree(&self, node: &LocalNode) {
-        let Identity { pid, server, name } = &self.process;
+        let Identity {
+            pid, server, name, ..
+        } = &self.process;
         let name = name.as_deref();
         let key = self.key.as_ref().map(|key| format!("{key:?}"));
         let Failure { process, reason } = &self.failure;
@@ -135,11 +140,9 @@ impl Identity {
             pid: process.pid(),
             server: process.origin().process_type().server_type(),
             name: process.relations().lock().names().into_iter().next(),
+            is_server_of_program: process.is_server()
+                && !process.origin().process_type().is_internal,
         }
-    }
-
-    fn is_server_of_program(&self) -> bool {
-        self.server.is_some_and(|server| !is_internal(server))
     }
 }
 
@@ -174,7 +177,9 @@ pub(super) fn report_unawaited_start(process: &dyn AnyProcess, reason: &ExitReas
         return;
     }
 
-    let Identity { pid, server, name } = Identity::of(process);
+    let Identity {
+        pid, server, name, ..
+    } = Identity::of(process);
     let name = name.as_deref();
     report!(
         warn, *process.node(), EventKind::ExitUnhandled, %pid, server?, name?, %reason,
@@ -275,8 +280,10 @@ pub fn report_unread_exit(exit: &Exit) {
     let identity = Identity::of(&*process);
     // A supervisor logs its own kills, but not how the children end that it asks to stop.
     let is_fault = matches!(exit.reason, ExitReason::Error(_) | ExitReason::Panic(_));
-    if is_fault || identity.is_server_of_program() {
-        let Identity { pid, server, name } = identity;
+    if is_fault || identity.is_server_of_program {
+        let Identity {
+            pid, server, name, ..
+        } = identity;
         let name = name.as_deref();
         report!(
             warn, *process.node(), EventKind::ExitUnhandled,

@@ -41,6 +41,8 @@ impl GenServer for StoreServer {
     type Call = Compare;
     type Cast = News;
 
+    const __IS_INTERNAL: bool = true;
+
     async fn init(server: Self, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         Ok(server)
     }

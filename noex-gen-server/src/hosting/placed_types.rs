@@ -11,10 +11,6 @@ struct PlacedTypes(Mutex<SortedSet<&'static str>>);
 
 /// Records that `node` hosts servers of the type with this name.
 pub fn add(node: &LocalNode, server: &'static str) {
-    // A distributed supervision tree says nothing about the other supervisors of the node.
-    if noex_core::is_internal(server) {
-        return;
-    }
     let types = node.extension_or_default::<PlacedTypes>();
     types.0.lock().insert(server);
 }

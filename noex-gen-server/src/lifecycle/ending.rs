@@ -21,9 +21,8 @@ use crate::durable::{is_durable, is_wake_up};
 use crate::hosting::mail::{Item, Mail, Unencoded};
 use crate::hosting::moving::{State, StopRequest};
 use crate::hosting::server_process::ServerProcess;
+use crate::inspect::is_internal;
 use crate::{Context, GenServer, Request};
-
-pub use noex_core::is_internal;
 
 /// A hook that is called within the process of a server.
 pub trait ExitHook: Interrupt + Send + 'static {
@@ -216,12 +215,12 @@ impl<'a> Ending<'a> {
         }
 
         let dropped = self.items.iter().filter(|item| is_cast(item)).count();
-        let server = current_server();
-        if dropped == 0 || server.is_some_and(is_internal) {
+        let pid = current_pid();
+        if dropped == 0 || pid.is_some_and(|pid| is_internal(self.node, pid)) {
             return;
         }
 
-        let pid = current_pid();
+        let server = current_server();
         let failure = self.reason.filter(|reason| !reason.is_orderly()).cloned();
         if let Some(reason) = failure.or_else(current_failure) {
             report!(

@@ -188,8 +188,7 @@ impl<'a> Intake<'a> {
 
     /// Stops for a move, after the late replies and the tasks have finished.
     fn wait_and_stop(&self, work: &PendingWork, stop: DelayedStop, request: &WaitRequest) -> Next {
-        let protocol = (self.taker.protocol)();
-        if is_part_of_noex(protocol) || noex_core::is_internal(protocol) {
+        if is_part_of_noex((self.taker.protocol)()) {
             return self.stop_after_wait(stop);
         }
         let replies = OwedReplies::of(self.node, self.pid, request.made);

@@ -7,13 +7,18 @@ use noex_core::process::note_logged_failure;
 use noex_core::{ExitReason, Pid, report};
 
 use crate::context::pending_work::LazyWork;
-use crate::lifecycle::ending::is_internal;
 use crate::{Context, Flow, GenServer};
 
 /// Warns if the notification that no handler takes is the failure of a linked process, the message
 /// of a timer, or the item of an attached stream.
 pub fn dropped_info<S: GenServer>(cx: &Context<S>, info: &Info) {
-    report_info(cx.pid(), type_name::<S>(), cx.lazy_work(), info);
+    report_info(
+        cx.pid(),
+        type_name::<S>(),
+        S::__IS_INTERNAL,
+        cx.lazy_work(),
+        info,
+    );
 }
 
 /// Stops a server whose handler has returned an error. Logs it, unless a parent or a host is told.
@@ -33,10 +38,10 @@ fn report_failure(pid: Pid, server: &str, reason: &ExitReason) {
     );
 }
 
-fn report_info(pid: Pid, server: &str, work: &LazyWork, info: &Info) {
+fn report_info(pid: Pid, server: &str, is_internal: bool, work: &LazyWork, info: &Info) {
     if let Info::Exit(exit) = info
         && !exit.reason.is_orderly()
-        && !is_internal(server)
+        && !is_internal
     {
         report!(
             warn, EventKind::InfoUnhandled,

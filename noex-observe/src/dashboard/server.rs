@@ -116,6 +116,8 @@ impl GenServer for DashboardServer {
     type Call = Request;
     type Cast = ();
 
+    const __IS_INTERNAL: bool = true;
+
     async fn init(args: Self::Args, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         let (recording, store_routes) = args;
         let tasks = Arc::new(Semaphore::new(TASKS_MAX));

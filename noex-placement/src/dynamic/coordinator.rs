@@ -452,6 +452,8 @@ impl Coordinator {
 impl GenServer for Coordinator {
     type Args = Arc<str>;
     type Call = CoordinatorCall;
+
+    const __IS_INTERNAL: bool = true;
     /// A replica that no longer follows this coordinator.
     type Cast = Pid;
 

@@ -151,6 +151,8 @@ impl GenServer for Replica {
     type Call = ReplicaCall;
     type Cast = ();
 
+    const __IS_INTERNAL: bool = true;
+
     async fn init(host: Pid, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         Ok(Self {
             host,

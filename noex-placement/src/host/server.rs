@@ -406,6 +406,8 @@ impl GenServer for DistributedSupervisor {
     type Call = DistributedSupervisorCall;
     type Cast = HostMessage;
 
+    const __IS_INTERNAL: bool = true;
+
     const __OWNED_STOP_TIMEOUT: Option<Duration> = Some(Duration::MAX);
 
     async fn init(

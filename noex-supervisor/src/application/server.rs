@@ -132,6 +132,8 @@ impl GenServer for ApplicationServer {
     type Call = ApplicationCall;
     type Cast = ();
 
+    const __IS_INTERNAL: bool = true;
+
     const __OWNED_STOP_TIMEOUT: Option<Duration> = Some(Duration::MAX);
 
     async fn init(args: ApplicationArgs, cx: &mut Context<Self>) -> Result<Self, ExitReason> {

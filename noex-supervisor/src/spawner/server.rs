@@ -177,6 +177,8 @@ impl GenServer for Spawner {
     type Call = SpawnerCall;
     type Cast = ();
 
+    const __IS_INTERNAL: bool = true;
+
     const __OWNED_STOP_TIMEOUT: Option<Duration> = Some(Duration::MAX);
 
     async fn init(_args: (), cx: &mut Context<Self>) -> Result<Self, ExitReason> {

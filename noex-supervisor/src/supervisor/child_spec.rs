@@ -134,7 +134,7 @@ pub struct ChildSpec {
     pub(crate) kind: ChildKind,
     pub(crate) is_significant: bool,
     movable: Option<&'static Movable>,
-    /// Returns the name of the server's type, if the child is a server.
+    /// Returns the name of the server's type, if the child is a server of the program.
     type_name: Option<fn() -> &'static str>,
     /// The closure that starts the child. `None` after a temporary child has started, because it is
     /// never started again.
@@ -224,7 +224,12 @@ impl ChildSpec {
 
         Self {
             movable: const { &Movable::of::<S>() }.as_ref(),
-            type_name: Some(std::any::type_name::<S>),
+            // A distributed supervision tree says nothing about the other supervisors of a node.
+            type_name: if S::__IS_INTERNAL {
+                None
+            } else {
+                Some(std::any::type_name::<S>)
+            },
             ..Self::with_start(id, begin)
         }
     }

@@ -88,6 +88,8 @@ impl GenServer for DynamicSupervisor {
     type Call = DynamicSupervisorCall;
     type Cast = ();
 
+    const __IS_INTERNAL: bool = true;
+
     const __OWNED_STOP_TIMEOUT: Option<Duration> = Some(Duration::MAX);
 
     async fn init(args: DynamicSupervisorArgs, cx: &mut Context<Self>) -> Result<Self, ExitReason> {

@@ -168,6 +168,8 @@ impl GenServer for Supervisor {
     type Call = SupervisorCall;
     type Cast = ();
 
+    const __IS_INTERNAL: bool = true;
+
     const __OWNED_STOP_TIMEOUT: Option<Duration> = Some(Duration::MAX);
 
     async fn init(args: SupervisorArgs, cx: &mut Context<Self>) -> Result<Self, ExitReason> {

@@ -134,6 +134,8 @@ impl GenServer for QueueServer {
     type Call = ();
     type Cast = ();
 
+    const __IS_INTERNAL: bool = true;
+
     const TAKES_WAKE_UPS: bool = true;
 
     async fn init(
