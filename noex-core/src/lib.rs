@@ -8,10 +8,13 @@
 //! `LocalNode::send` delivers a signal if its target is on the same node, and passes it to the
 //! [`Router`] otherwise.
 //!
-//! This crate deals with processes, signals, encodings, and which nodes are up. It is independent
-//! of sockets, servers, and everything built on servers. It reaches other nodes through the
-//! [`Router`], and keyed processes through a [`node::EntityTable`]. The shutdown timeouts of all
-//! crates are also defined here, because they must be consistent with each other.
+//! This crate deals with processes, signals, encodings, and which nodes are up. It uses no sockets,
+//! and names no type of the crates above it. It reaches other nodes through the [`Router`], keyed
+//! processes through a [`node::EntityTable`], and servers through an [`inspect::ProcessType`].
+//!
+//! Some mechanisms of the upper crates are here because they run inside a mailbox or a reply handle:
+//! leases, kept mailboxes, the rules for an overload, the idle workers of a pool, and the held effects
+//! of durable servers. So are the shutdown timeouts of all crates, which must fit together.
 //!
 //! # Terms
 //!
@@ -30,14 +33,39 @@
 //! - *OTP* is the standard library of Erlang, on which noex is based. Some comments name the
 //!   counterpart in OTP.
 //!
-//! # Reading order
+//! # Layers and reading order
+//!
+//! The modules form three layers, and import nothing from a higher one. `tests/tidy/layers.rs` checks
+//! this, and lists the few exceptions.
+//!
+//! 1. *Containers*: locks, maps and sharded state.
+//! 2. *Values*: IDs, exit reasons, [`CallError`], and the formats of values and keys.
+//! 3. *Processes*: mailboxes, processes, calls and nodes, which all depend on each other. The modules
+//!    after these cover reports for operators, tasks, the operating system, and the upper crates' needs.
 //!
 //! To read the code, start with [`id`], [`exit`] and [`signal`], then go on to [`mailbox`],
-//! [`process`], [`call`] and [`node`]. The modules after these cover encodings, reports for
-//! operators, tasks and the operating system, and what the upper crates need.
+//! [`process`], [`call`] and [`node`].
 
+// Containers.
+mod sync;
+#[doc(hidden)]
+pub mod cores;
+#[doc(hidden)]
+#[expect(
+    missing_debug_implementations,
+    reason = "iterators and entries are never printed"
+)]
+pub mod sorted;
+
+// Values.
 pub mod id;
 pub mod exit;
+mod panic;
+pub mod codec;
+#[doc(hidden)]
+pub mod key;
+
+// Processes.
 pub mod signal;
 pub mod mailbox;
 pub mod process;
@@ -46,10 +74,6 @@ mod timer;
 pub mod node;
 pub mod router;
 pub mod flow;
-
-pub mod codec;
-#[doc(hidden)]
-pub mod key;
 
 pub mod event;
 #[doc(hidden)]
@@ -63,15 +87,6 @@ pub mod task;
 pub mod runtime;
 #[doc(hidden)]
 pub mod yielding;
-#[doc(hidden)]
-pub mod cores;
-#[doc(hidden)]
-#[expect(
-    missing_debug_implementations,
-    reason = "iterators and entries are never printed"
-)]
-pub mod sorted;
-mod sync;
 mod os;
 
 mod hooks;

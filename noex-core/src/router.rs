@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use thiserror::Error;
 
+use crate::call::CallError;
 use crate::flow::Waiting;
 use crate::id::Creation;
 use crate::signal::{Encoded, Signal, Target};
@@ -122,6 +123,16 @@ pub enum RouteError {
 }
 
 crate::exit_reason_from!(RouteError);
+
+impl From<RouteError> for CallError {
+    fn from(error: RouteError) -> Self {
+        match error {
+            RouteError::NoConnection => Self::NoConnection { sent: false },
+            RouteError::Full => Self::Full,
+            RouteError::TooLarge { size, limit } => Self::TooLarge { size, limit },
+        }
+    }
+}
 
 /// The router of a node without a cluster. It reaches no other node.
 #[derive(Debug)]

@@ -83,7 +83,7 @@ fn shorten(backtrace: &str) -> String {
     let is_location = |line: &&str| line.trim_start().starts_with("at ");
     let is_runtime = |line: &str| {
         let frames = [
-            "noex_core::process::panic::catch",
+            "noex_core::panic::catch",
             "__rust_begin_short_backtrace",
         ];
         frames.iter().any(|frame| line.contains(frame))
@@ -114,8 +114,8 @@ mod tests {
    2: core::panicking::panic_fmt
    3: shop::Warehouse::order
              at ./src/main.rs:15:9
-   4: noex_core::process::panic::catch
-             at ./noex-core/src/process/panic.rs:29:5
+   4: noex_core::panic::catch
+             at ./noex-core/src/panic.rs:29:5
    5: start_thread";
         let expected = "   2: core::panicking::panic_fmt
    3: shop::Warehouse::order

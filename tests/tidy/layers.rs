@@ -1,5 +1,8 @@
-//! What the modules of `noex-durable`, entities, the dashboard and the stores, and some crates, may know.
+//! What some crates may know, and what the layers within a crate may import.
 
+use std::collections::BTreeSet;
+
+use crate::events::library;
 use crate::files::{Files, words};
 
 #[test]
@@ -50,6 +53,84 @@ fn modules(text: &str) -> Vec<&str> {
     lines
         .filter_map(|line| line.split_once("mod ")?.1.strip_suffix(';'))
         .collect()
+}
+
+/// The layers of `noex-core` below that of processes, which has all other modules.
+const CORE_LAYERS: [&[&str]; 2] = [
+    &["sync", "cores", "sorted"],
+    &["id", "exit", "panic", "codec", "key"],
+];
+
+/// The files of these layers that import from a higher one, and what they import.
+const CORE_EXCEPTIONS: [(&str, &[&str]); 4] = [
+    ("panic.rs", &["log", "report"]),
+    ("codec/scope.rs", &["call", "effects", "node", "process"]),
+    ("codec/large.rs", &["task"]),
+    (
+        "codec/evolution/dropped_arguments.rs",
+        &["explorer", "report"],
+    ),
+];
+
+/// Returns the layer of a path within `noex-core`, with `/` or `::` as its separator.
+fn core_layer(path: &str) -> usize {
+    // `CallError` is a plain value that must keep its path. Payloads belong to calls.
+    let values = ["call/error.rs", "call::CallError", "exit_reason_from"];
+    if values.iter().any(|value| path.starts_with(value)) {
+        return 1;
+    }
+    if path.starts_with("codec/payload") || path.starts_with("codec::payload") {
+        return CORE_LAYERS.len();
+    }
+    let module = words(path).next().unwrap();
+    let layer = CORE_LAYERS.iter().position(|it| it.contains(&module));
+    layer.unwrap_or(CORE_LAYERS.len())
+}
+
+#[test]
+fn the_formats_of_the_core_know_no_processes() {
+    let files = Files::read();
+    assert!(modules(&files.0["noex-core/src/lib.rs"]).starts_with(&CORE_LAYERS.concat()));
+
+    let mut upward = Vec::new();
+    for (path, code) in library(&files) {
+        let Some(file) = path.strip_prefix("noex-core/src/") else {
+            continue;
+        };
+        let layer = core_layer(file);
+        if layer == CORE_LAYERS.len() {
+            continue;
+        }
+        // Such paths would hide their layer.
+        let to_root = "super::".repeat(file.trim_end_matches("/mod.rs").split('/').count());
+        assert!(!code.contains(&to_root), "{path}");
+        assert!(!code.contains("super::payload"), "{path}");
+
+        for rest in code.replace("$crate::", "").split("crate::").skip(1) {
+            if core_layer(rest) > layer {
+                upward.push(format!("{file}: {}", words(rest).next().unwrap()));
+            }
+        }
+    }
+
+    let mut allowed = Vec::new();
+    for (file, modules) in CORE_EXCEPTIONS {
+        allowed.extend(modules.iter().map(|module| format!("{file}: {module}")));
+    }
+    assert_eq!(BTreeSet::from_iter(upward), BTreeSet::from_iter(allowed));
+}
+
+#[test]
+fn the_core_names_no_crate_above_it() {
+    let files = Files::read();
+    for (path, code) in library(&files).filter(|(path, _)| path.starts_with("noex-core/")) {
+        let is_crate = |word: &&str| {
+            let manifest = format!("{}/Cargo.toml", word.replace('_', "-"));
+            word.starts_with("noex_") && files.0.contains_key(&manifest)
+        };
+        let upper = words(&code).filter(is_crate).find(|it| *it != "noex_core");
+        assert_eq!(upper, None, "{path}");
+    }
 }
 
 #[test]

@@ -7,7 +7,6 @@ use thiserror::Error;
 
 use crate::exit::ExitReason;
 use crate::id::{CallRef, Creation, EncodedKey};
-use crate::router::RouteError;
 
 /// The reason why a call got no reply.
 ///
@@ -280,16 +279,6 @@ impl CallError {
             | Self::ReplyNotStored
             | Self::NotCommitted(_)
             | Self::Codec(_) => false,
-        }
-    }
-}
-
-impl From<RouteError> for CallError {
-    fn from(error: RouteError) -> Self {
-        match error {
-            RouteError::NoConnection => Self::NoConnection { sent: false },
-            RouteError::Full => Self::Full,
-            RouteError::TooLarge { size, limit } => Self::TooLarge { size, limit },
         }
     }
 }

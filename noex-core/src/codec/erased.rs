@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use super::error::Error;
 use super::msgpack::decoder::Decoder;
 use super::msgpack::encoder::Encoder;
-use crate::process::Clear;
+use crate::panic::Clear;
 
 /// A value of any type that can be encoded.
 pub(super) trait Value {

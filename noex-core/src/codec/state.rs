@@ -14,7 +14,7 @@ use super::scope;
 use super::size_limit::{SizeLimit, bytes_within};
 use super::value::{Wire, read_with, write_value};
 use crate::call::CallError;
-use crate::process::drop_silently;
+use crate::panic::drop_silently;
 
 /// Encodes a value without reply handles, such as the state of a server. A value that its own type
 /// can't decode is encoded all the same, because the next version of the type may be able to.

@@ -18,7 +18,7 @@ use super::round_trip::trial::{self, Refusal};
 use super::scope::{self, Handles};
 use super::size_limit::{Excess, SizeLimit, bytes_within};
 use crate::call::CallError;
-use crate::process::catch;
+use crate::panic::catch;
 
 /// A message or reply that can be sent to other nodes.
 ///

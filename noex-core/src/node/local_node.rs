@@ -42,9 +42,10 @@ use crate::exit::ExitReason;
 use crate::flow::Waiting;
 use crate::id::{Creation, NodeId, Pid};
 use crate::inspect::trace_ended;
+use crate::panic::install_hook;
 use crate::process::{
     AnyProcess, BlockGuard, EnterGuard, FailedExit, FindError, Process, bind_thread, current_node,
-    install_hook, with_current_node,
+    with_current_node,
 };
 use crate::router::{NoRouter, RouteError, Router};
 use crate::signal::{Encoded, Signal, Target};

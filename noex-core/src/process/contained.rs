@@ -9,10 +9,10 @@ use std::any::type_name;
 use std::ops::{Deref, DerefMut};
 use std::{fmt, mem, thread};
 
-use super::catch;
-use super::panic::keeping_location;
 use crate::call::dropping_state;
 use crate::exit::Panic;
+pub(super) use crate::panic::Clear;
+use crate::panic::{catch, keeping_location};
 use crate::report;
 
 /// Owns a value, and drops it with [`drop_contained`].
@@ -88,32 +88,12 @@ pub fn drop_contained<T>(value: T) {
     let _contained = Contained::new(value);
 }
 
-/// Drops the value in `place`, and ignores a panic of its destructor.
-pub(crate) fn drop_silently(place: &mut dyn Clear) {
-    drop(clear_caught(place));
-}
-
 fn clear_state(place: &mut dyn Clear) -> Result<(), Panic> {
-    dropping_state(|| clear_caught(place))
+    dropping_state(|| catch(|| place.clear()))
 }
 
 fn clear_failed_state(place: &mut dyn Clear, value: &str) {
     dropping_state(|| drop_and_log(place, value));
-}
-
-fn clear_caught(place: &mut dyn Clear) -> Result<(), Panic> {
-    catch(|| place.clear())
-}
-
-/// An `Option` of any type.
-pub(crate) trait Clear {
-    fn clear(&mut self);
-}
-
-impl<T> Clear for Option<T> {
-    fn clear(&mut self) {
-        let _dropped = self.take();
-    }
 }
 
 /// The part of [`drop_contained`] that is compiled only once.

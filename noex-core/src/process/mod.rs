@@ -6,7 +6,6 @@
 //! the process, and its loop.
 
 mod handle;
-mod panic;
 mod contained;
 mod waker;
 mod receiver;
@@ -29,6 +28,7 @@ mod time_slice;
 mod turns;
 mod thread;
 
+pub use crate::panic::{catch, catch_future, is_panic_quiet, note_panic};
 pub use contained::{Contained, drop_contained};
 pub use entered::EnterGuard;
 #[doc(hidden)]
@@ -58,15 +58,12 @@ pub use waker::{shielded, wake};
 
 pub(crate) use handle::{AnyProcess, ProcessHeader};
 
-pub(crate) use contained::{Clear, drop_silently};
 pub(crate) use exit_notes::{ExitNotes, Failure};
 pub(crate) use failed_exit::{FailedExit, silence};
 pub(crate) use finish::fail_after_end;
 pub(crate) use keeping::Keeping;
 pub(crate) use overdue::StopLimit;
 pub(crate) use owned_children::OwnedChild;
-pub use panic::{catch, catch_future, is_panic_quiet, note_panic};
-pub(crate) use panic::{catch_quietly, install_hook};
 pub(crate) use relations::{ExitEffect, Relations};
 pub(crate) use scope::{
     Scope, Unanswered, bind_thread, current_node, current_process, current_process_addr, discard,

@@ -6,7 +6,7 @@ use std::fmt::{self, Debug, Write};
 use serde::ser::{self, Serialize, Serializer};
 
 use crate::codec::scope::REPLY_HANDLE;
-use crate::process::catch;
+use crate::panic::catch;
 
 /// The text ends after the value that reaches this size.
 const SIZE_MAX: usize = 80;

@@ -16,7 +16,7 @@ use crate::codec::msgpack::token::Reader;
 use crate::codec::parts::Payload;
 use crate::codec::scope::{on_trial, repeat_handles};
 use crate::codec::size_limit::{Excess, SIZE_MARGIN, SizeLimit};
-use crate::process::{catch, drop_silently};
+use crate::panic::{catch, drop_silently};
 
 /// The maximum size of a value that is tried in [`Form::Lists`], which can double its size. It
 /// can also shorten the value, so the encoding of such a value must not stop at a limit.

@@ -18,7 +18,7 @@ use crate::codec::scope::on_trial;
 use crate::codec::size_limit::SizeLimit;
 use crate::codec::tree::map_header;
 use crate::codec::value::write_value;
-use crate::process::catch_quietly;
+use crate::panic::catch_quietly;
 
 /// The most work that one type gets, in decoded bytes. Each attempt also counts as [`RUN_COST`].
 const WORK_MAX: usize = 2 << 20;

@@ -1,4 +1,4 @@
-//! Catches panics of processes and turns them into exit reasons.
+//! Catches the panics of the program's code, with their messages and locations.
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -70,6 +70,22 @@ pub(crate) fn catch_quietly(work: &mut dyn FnMut()) {
     IS_QUIET.set(was_quiet);
 }
 
+/// Drops the value in `place`, and ignores a panic of its destructor.
+pub(crate) fn drop_silently(place: &mut dyn Clear) {
+    drop(catch(|| place.clear()));
+}
+
+/// An `Option` of any type.
+pub(crate) trait Clear {
+    fn clear(&mut self);
+}
+
+impl<T> Clear for Option<T> {
+    fn clear(&mut self) {
+        let _dropped = self.take();
+    }
+}
+
 /// Runs `work`, and returns its panic if there is one.
 fn catch_dynamic(work: &mut dyn FnMut()) -> Option<Panic> {
     catch_unwind(AssertUnwindSafe(work)).err().map(panic_of)
@@ -101,7 +117,7 @@ impl<F: Future> Future for Catching<F> {
 
 /// Runs `work` while a panic unwinds. A panic in `work` does not replace the recorded location of
 /// that panic.
-pub(super) fn keeping_location<T>(work: impl FnOnce() -> T) -> T {
+pub(crate) fn keeping_location<T>(work: impl FnOnce() -> T) -> T {
     let location = replace_location(None);
     let done = work();
     replace_location(location);
