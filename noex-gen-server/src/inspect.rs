@@ -127,7 +127,7 @@ impl<S: GenServer> fmt::Debug for Inspect<'_, S> {
 pub(crate) const fn process_type<S: GenServer>() -> &'static ProcessType {
     const {
         &ProcessType::server::<S>(kind_of::<S>, name_of::<S>)
-            .internal(S::__IS_INTERNAL)
+            .with_role(S::__ROLE)
             .with_terminate(skipped_terminate::<S>())
             .with_kept_state(S::STATE_CODEC.is_some() || is_durable::<S>())
             .with_events(S::OWN_EVENTS.is_some())

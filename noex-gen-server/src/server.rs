@@ -3,6 +3,7 @@
 use std::any::{Any, type_name};
 use std::future::Future;
 
+use noex_core::inspect::Role;
 use noex_core::key::KeyCodec;
 use noex_core::mailbox::Info;
 use noex_core::process::catch;
@@ -148,9 +149,9 @@ pub trait GenServer: Sized + Send + 'static {
     #[doc(hidden)]
     const IS_LOCAL: bool = false;
 
-    /// Whether this is a server of noex itself, whose messages and failures are not the program's.
+    /// Tells the servers of noex itself from those of the program.
     #[doc(hidden)]
-    const __IS_INTERNAL: bool = false;
+    const __ROLE: Role = Role::Program;
 
     /// `false` if [`protocols`](Self::protocols) is known to be empty.
     #[doc(hidden)]

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use noex_cluster::Snapshot;
+use noex_core::inspect::Role;
 use noex_core::{Event, ExitReason, Pid, ReplyTo};
 use noex_gen_server::{Context, Flow, GenServer};
 use noex_placement::DistributedChildInfo;
@@ -67,7 +68,7 @@ impl GenServer for QueryServer {
     type Call = (Query, ReplyTo<Answer>);
     type Cast = ();
 
-    const __IS_INTERNAL: bool = true;
+    const __ROLE: Role = Role::Service;
 
     async fn init(state: Arc<State>, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         Ok(Self { state })

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
+use noex_core::inspect::Role;
 use noex_core::{EventKind, ExitReason};
 use noex_gen_server::{Context, Flow, GenServer};
 
@@ -63,7 +64,7 @@ impl GenServer for Witness {
     type Call = ();
     type Cast = Vec<LastEvent>;
 
-    const __IS_INTERNAL: bool = true;
+    const __ROLE: Role = Role::Service;
 
     async fn init(state: Arc<State>, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         Ok(Self { state })

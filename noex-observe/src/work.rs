@@ -104,7 +104,7 @@ impl Ended {
 
 #[cfg(test)]
 mod tests {
-    use noex_core::inspect::{MessageKind, ProcessType};
+    use noex_core::inspect::{MessageKind, ProcessType, Role};
     use noex_core::process::SpawnOptions;
     use noex_durable::Eviction;
 
@@ -133,7 +133,7 @@ mod tests {
     #[tokio::test]
     async fn the_failure_of_a_server_of_noex_is_not_counted() {
         const INTERNAL: ProcessType =
-            ProcessType::server::<()>(|_| MessageKind::Message, |_| None).internal(true);
+            ProcessType::server::<()>(|_| MessageKind::Message, |_| None).with_role(Role::Service);
         let node = LocalNode::start("a@h:1".parse().unwrap());
         let ended = Ended::of(&node);
         let mut options = SpawnOptions::default();

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use noex_core::inspect::Role;
 use noex_core::mailbox::Info;
 use noex_core::{ExitReason, LocalNode, PeerEvent, Pid, WeakNode, report, task};
 use noex_gen_server::{Context, Flow, GenServer};
@@ -39,7 +40,7 @@ impl GenServer for RegistryServer {
     type Call = Never;
     type Cast = Envelope;
 
-    const __IS_INTERNAL: bool = true;
+    const __ROLE: Role = Role::Service;
 
     async fn init(registry: Arc<Registry>, cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         registry.published().relay.open(cx.node(), &registry);

@@ -55,9 +55,9 @@ fn the_servers_of_noex_keep_their_paths() {
 }
 
 #[test]
-fn the_servers_of_noex_are_marked_as_internal() {
+fn each_server_of_noex_names_its_role() {
     for (path, block) in servers(&Files::read()) {
-        assert!(block.contains("__IS_INTERNAL: bool = true"), "{path}");
+        assert!(block.contains("const __ROLE"), "{path}");
     }
 }
 

@@ -4,6 +4,7 @@
 
 mod message_kind;
 mod process_info;
+mod role;
 mod summary;
 mod control;
 mod traced_message;
@@ -13,6 +14,8 @@ pub use message_kind::MessageKind;
 pub use process_info::ProcessState;
 pub use process_info::ProcessType;
 pub use process_info::{MailboxInfo, ProcessInfo, Status};
+#[doc(hidden)]
+pub use role::Role;
 pub use summary::ProcessSummary;
 pub use traced_message::TracedMessage;
 

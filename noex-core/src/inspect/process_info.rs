@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::role::Role;
 use super::{MessageKind, TracedMessage};
 use crate::call::{CallError, ReplyFuture, SkippedCalls};
 use crate::event::EventKind;
@@ -165,6 +166,10 @@ impl LocalNode {
 }
 
 impl dyn AnyProcess {
+    pub(crate) fn role(&self) -> Role {
+        self.origin().process_type().role
+    }
+
     /// Returns `true` if the process takes messages although it may be waiting for replies.
     pub(crate) fn is_waiting_for_events(&self) -> bool {
         self.origin().process_type().has_events && self.status() == Status::Waiting
@@ -298,8 +303,7 @@ pub struct ProcessType {
     pub(crate) has_events: bool,
     /// Whether a stop moves or stores the state.
     pub(crate) keeps_state: bool,
-    /// Whether it is a server of noex itself, and not one of the program.
-    pub(crate) is_internal: bool,
+    role: Role,
     /// Set for a supervised child.
     pub(crate) keeping: Option<Keeping>,
 }
@@ -314,7 +318,7 @@ impl ProcessType {
         skipped_terminate: None,
         has_events: false,
         keeps_state: false,
-        is_internal: false,
+        role: Role::Program,
         keeping: None,
     };
 
@@ -334,16 +338,16 @@ impl ProcessType {
             skipped_terminate: None,
             has_events: false,
             keeps_state: false,
-            is_internal: false,
+            role: Role::Program,
             keeping: None,
         }
     }
 
-    /// Sets whether it is a server of noex itself.
+    /// Sets what the server is for.
     #[doc(hidden)]
     #[must_use]
-    pub const fn internal(mut self, is_internal: bool) -> Self {
-        self.is_internal = is_internal;
+    pub const fn with_role(mut self, role: Role) -> Self {
+        self.role = role;
         self
     }
 

@@ -54,7 +54,7 @@ impl LocalNode {
             memory: size_of_val(&*process) + origin.process_type().state_size + mailbox.bytes,
             parent: process.parent(),
             uptime: process.age(),
-            is_internal: origin.process_type().is_internal,
+            is_internal: process.role().is_internal(),
         })
     }
 

@@ -26,11 +26,11 @@ impl LocalNode {
         let Some(count) = self.inner().end_counter.get() else {
             return;
         };
-        let process_type = process.origin().process_type();
-        if process_type.is_internal {
+        if process.role().is_internal() {
             return;
         }
+        let server = process.origin().process_type().server_type();
         let handled = process.mailbox().info().handled;
-        count(process_type.server_type(), process.key(), handled, reason);
+        count(server, process.key(), handled, reason);
     }
 }

@@ -140,8 +140,7 @@ impl Identity {
             pid: process.pid(),
             server: process.origin().process_type().server_type(),
             name: process.relations().lock().names().into_iter().next(),
-            is_server_of_program: process.is_server()
-                && !process.origin().process_type().is_internal,
+            is_server_of_program: process.is_server() && !process.role().is_internal(),
         }
     }
 }

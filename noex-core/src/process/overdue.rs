@@ -19,16 +19,14 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{AnyProcess, current_server};
+use super::{AnyProcess, current_process};
 use crate::exit::ExitReason;
 use crate::id::Pid;
+use crate::inspect::Role;
 use crate::node::LocalNode;
 
 /// How long the remaining children of an overdue owner have, together.
 pub(super) const GRACE_TIME: Duration = Duration::from_secs(1);
-
-/// The module of the server that stops the topmost supervisor, with the time that the node allows.
-const APPLICATION_MODULE: &str = "noex_supervisor::application::";
 
 /// The note of an owner that is killed because it did not stop in time.
 #[derive(Debug, Clone, Copy)]
@@ -61,8 +59,8 @@ impl LocalNode {
     /// Records that a supervisor is about to send a kill signal to `pid`, which did not stop in time.
     #[doc(hidden)]
     pub fn note_overdue_child(&self, pid: Pid) {
-        let limit = match current_server() {
-            Some(server) if server.starts_with(APPLICATION_MODULE) => StopLimit::Node,
+        let limit = match current_process() {
+            Some(process) if process.role() == Role::Application => StopLimit::Node,
             Some(_) | None => StopLimit::Supervisor,
         };
         self.note_overdue(pid, limit, Instant::now() + GRACE_TIME);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use noex_core::inspect::Role;
 use noex_core::{CallError, Creation, ExitReason, LocalNode, Pid, Target};
 use noex_gen_server::{Address, Context, Dest, Flow, GenServer};
 
@@ -41,7 +42,7 @@ impl GenServer for StoreServer {
     type Call = Compare;
     type Cast = News;
 
-    const __IS_INTERNAL: bool = true;
+    const __ROLE: Role = Role::Service;
 
     async fn init(server: Self, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         Ok(server)

@@ -15,7 +15,7 @@ pub fn dropped_info<S: GenServer>(cx: &Context<S>, info: &Info) {
     report_info(
         cx.pid(),
         type_name::<S>(),
-        S::__IS_INTERNAL,
+        const { S::__ROLE.is_internal() },
         cx.lazy_work(),
         info,
     );

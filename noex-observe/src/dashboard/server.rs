@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use axum::Router;
 use noex_core::id::EncodedKey;
+use noex_core::inspect::Role;
 use noex_core::{ExitReason, LocalNode, NodeId, Pid, ReplyTo, Share, Wire, task};
 use noex_durable::Store;
 use noex_durable::backend::Key;
@@ -116,7 +117,7 @@ impl GenServer for DashboardServer {
     type Call = Request;
     type Cast = ();
 
-    const __IS_INTERNAL: bool = true;
+    const __ROLE: Role = Role::Service;
 
     async fn init(args: Self::Args, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         let (recording, store_routes) = args;

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use foldhash::quality::FixedState;
+use noex_core::inspect::Role;
 use noex_core::log::Escaped;
 use noex_core::mailbox::Info;
 use noex_core::sorted::{SortedMap, SortedSet, sort};
@@ -453,7 +454,7 @@ impl GenServer for Coordinator {
     type Args = Arc<str>;
     type Call = CoordinatorCall;
 
-    const __IS_INTERNAL: bool = true;
+    const __ROLE: Role = Role::Host;
     /// A replica that no longer follows this coordinator.
     type Cast = Pid;
 

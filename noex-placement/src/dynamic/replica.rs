@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::inspect::Role;
 use noex_core::mailbox::Info;
 use noex_core::{CallError, Creation, ExitReason, LocalNode, Pid, ReplyTo, task};
 use noex_gen_server::{Context, Flow, GenServer};
@@ -151,7 +152,7 @@ impl GenServer for Replica {
     type Call = ReplicaCall;
     type Cast = ();
 
-    const __IS_INTERNAL: bool = true;
+    const __ROLE: Role = Role::Host;
 
     async fn init(host: Pid, _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         Ok(Self {

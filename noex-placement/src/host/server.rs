@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use noex_core::mailbox::Info;
 use noex_core::sorted::SortedMap;
-use noex_core::{Creation, ExitReason, LocalNode, Pid, ReplyTo};
+use noex_core::{Creation, ExitReason, LocalNode, Pid, ReplyTo, inspect};
 use noex_durable::{AwaitedArgument, LaterArguments, NewerFormat, Store, UndecodedState, Urgency};
 use noex_gen_server::durable::ServerType;
 use noex_gen_server::versions::EncodedState;
@@ -406,7 +406,7 @@ impl GenServer for DistributedSupervisor {
     type Call = DistributedSupervisorCall;
     type Cast = HostMessage;
 
-    const __IS_INTERNAL: bool = true;
+    const __ROLE: inspect::Role = inspect::Role::Host;
 
     const __OWNED_STOP_TIMEOUT: Option<Duration> = Some(Duration::MAX);
 

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use noex_core::inspect::Role;
 use noex_core::mailbox::Info;
 use noex_core::process::Contained;
 use noex_core::{CallError, ExitReason, LocalNode, Pid, ReplyTo, report};
@@ -132,7 +133,7 @@ impl GenServer for ApplicationServer {
     type Call = ApplicationCall;
     type Cast = ();
 
-    const __IS_INTERNAL: bool = true;
+    const __ROLE: Role = Role::Application;
 
     const __OWNED_STOP_TIMEOUT: Option<Duration> = Some(Duration::MAX);
 

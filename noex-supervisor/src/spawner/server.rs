@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::inspect::Role;
 use noex_core::runtime::sleep;
 use noex_core::sorted::SortedMap;
 use noex_core::{
@@ -177,7 +178,7 @@ impl GenServer for Spawner {
     type Call = SpawnerCall;
     type Cast = ();
 
-    const __IS_INTERNAL: bool = true;
+    const __ROLE: Role = Role::Supervisor;
 
     const __OWNED_STOP_TIMEOUT: Option<Duration> = Some(Duration::MAX);
 

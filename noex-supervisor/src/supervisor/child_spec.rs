@@ -225,7 +225,7 @@ impl ChildSpec {
         Self {
             movable: const { &Movable::of::<S>() }.as_ref(),
             // A distributed supervision tree says nothing about the other supervisors of a node.
-            type_name: if S::__IS_INTERNAL {
+            type_name: if const { S::__ROLE.is_internal() } {
                 None
             } else {
                 Some(std::any::type_name::<S>)

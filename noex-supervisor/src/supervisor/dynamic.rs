@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::time::Duration;
 
+use noex_core::inspect::Role;
 use noex_core::mailbox::Info;
 use noex_core::{CallError, ExitReason, NodeLocal, Pid, ReplyTo};
 use noex_gen_server::{At, Context, Dest, Flow, GenServer, ServerRef, Start};
@@ -88,7 +89,7 @@ impl GenServer for DynamicSupervisor {
     type Call = DynamicSupervisorCall;
     type Cast = ();
 
-    const __IS_INTERNAL: bool = true;
+    const __ROLE: Role = Role::Supervisor;
 
     const __OWNED_STOP_TIMEOUT: Option<Duration> = Some(Duration::MAX);
 

@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::time::Duration;
 
+use noex_core::inspect::Role;
 use noex_core::mailbox::Info;
 use noex_core::{CallError, ExitReason, NodeLocal, Pid, ReplyTo, Wire};
 use noex_gen_server::{At, Context, Dest, Flow, GenServer, ServerRef, Start};
@@ -168,7 +169,7 @@ impl GenServer for Supervisor {
     type Call = SupervisorCall;
     type Cast = ();
 
-    const __IS_INTERNAL: bool = true;
+    const __ROLE: Role = Role::Supervisor;
 
     const __OWNED_STOP_TIMEOUT: Option<Duration> = Some(Duration::MAX);
 

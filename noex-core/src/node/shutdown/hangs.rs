@@ -11,9 +11,6 @@ use crate::node::LocalNode;
 use crate::process::AnyProcess;
 use crate::sorted::SortedSet;
 
-/// The crates whose servers wait for their children in `terminate`, each with its own limit.
-const SUPERVISOR_CRATES: [&str; 2] = ["noex_supervisor::", "noex_placement::"];
-
 impl LocalNode {
     /// Waits until each of these processes has ended or [is stuck](Self::is_stuck), or until
     /// `deadline`. A handler may take `each`.
@@ -93,20 +90,11 @@ fn is_linked_server(process: &dyn AnyProcess) -> bool {
 fn activity_of(process: &dyn AnyProcess) -> Activity {
     let mailbox = process.mailbox();
     let is_idle = mailbox.header.is_receiver_waiting() && !mailbox.is_closed();
-    if is_idle || mailbox.is_stopping_owned() || is_supervisor(process) {
+    if is_idle || mailbox.is_stopping_owned() || process.role().stops_children() {
         Activity::Waiting
     } else {
         Activity::Handling {
             taken: mailbox.watch_progress(),
         }
     }
-}
-
-fn is_supervisor(process: &dyn AnyProcess) -> bool {
-    let server = process.origin().process_type().server_type();
-    server.is_some_and(|server| {
-        SUPERVISOR_CRATES
-            .iter()
-            .any(|name| server.starts_with(name))
-    })
 }

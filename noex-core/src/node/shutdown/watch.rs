@@ -16,15 +16,13 @@ use super::stop_order::ServerType;
 use crate::call::deadline_after;
 use crate::exit::ExitReason;
 use crate::id::Pid;
+use crate::inspect::Role;
 use crate::mailbox::Info;
 use crate::node::{Ended, LocalNode};
 use crate::process::AnyProcess;
 use crate::sorted::SortedMap;
 use crate::stop_budget::{StopBudget, StopMark};
 use crate::{EventKind, report};
-
-/// The crate of the servers that host entities and distributed children. They limit their own stops.
-const HOST_CRATE: &str = "noex_placement::";
 
 /// A server that is asked late gets this part of the time left for its messages, but at least
 /// [`LATE_BACKLOG_MIN`].
@@ -418,7 +416,7 @@ impl StopWatch {
         let state = self.clock.state.lock();
         let is_waiter = state.waiters.contains_key(&process.pid());
         drop(state);
-        is_waiter || process.mailbox().is_stopping_owned() || is_of(process, HOST_CRATE)
+        is_waiter || process.mailbox().is_stopping_owned() || process.role() == Role::Host
     }
 
     /// Looks at the linked children that the process stops with its own code.
@@ -458,7 +456,7 @@ impl StopWatch {
 
         self.is_hurried = true;
         let parent = process.parent().and_then(|pid| self.node.process(pid));
-        let is_hosted = parent.is_some_and(|parent| is_of(&*parent, HOST_CRATE));
+        let is_hosted = parent.is_some_and(|parent| parent.role() == Role::Host);
         // One item is the request to stop.
         let unhandled = process.mailbox().len().saturating_sub(1);
         if is_hosted || unhandled == 0 || !is_program_server(process) {
@@ -551,10 +549,5 @@ pub(super) fn counts_of(process: &dyn AnyProcess) -> Counts {
 
 /// Returns `true` for a server that is not a supervisor or a host.
 pub(super) fn is_program_server(process: &dyn AnyProcess) -> bool {
-    is_server(process) && !is_of(process, "noex_supervisor::") && !is_of(process, HOST_CRATE)
-}
-
-fn is_of(process: &dyn AnyProcess, module: &str) -> bool {
-    let server = process.origin().process_type().server_type();
-    server.is_some_and(|server| server.starts_with(module))
+    is_server(process) && !process.role().stops_children()
 }

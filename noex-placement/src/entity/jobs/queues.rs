@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use noex_core::inspect::Role;
 use noex_core::mailbox::Info;
 use noex_core::sorted::SortedMap;
 use noex_core::{EventKind, ExitReason, LocalNode, Pid, Signal, Target, report, task};
@@ -134,7 +135,7 @@ impl GenServer for QueueServer {
     type Call = ();
     type Cast = ();
 
-    const __IS_INTERNAL: bool = true;
+    const __ROLE: Role = Role::Host;
 
     const TAKES_WAKE_UPS: bool = true;
 
