@@ -1,6 +1,6 @@
 //! Tells whether a value is dropped because a server exits, or on purpose.
 //!
-//! A call that is dropped on purpose is cancelled. See `docs/design/ordered-calls.md`.
+//! A call that is dropped on purpose is cancelled. See `docs/design/calls.md`.
 
 use std::cell::Cell;
 use std::thread;

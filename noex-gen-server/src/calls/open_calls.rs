@@ -1,6 +1,6 @@
 //! `OpenCalls`: the queued calls that stay open after their senders have stopped.
 //!
-//! A stopping node waits for them while they make progress. See `docs/design/ordered-calls.md`. This
+//! A stopping node waits for them while they make progress. See `docs/design/calls.md`. This
 //! module is not part of the public API.
 
 use std::time::Duration;
@@ -50,8 +50,8 @@ pub async fn answered(node: &LocalNode) {
     }
 }
 
-/// Like [`answered`], for at most `limit`. Logs the calls
-/// that other nodes may skip because this one leaves.
+/// Like [`answered`], for at most `limit`. Logs the calls that other nodes may skip because this
+/// one leaves.
 pub async fn finish(node: &LocalNode, limit: Duration) {
     let Some(calls) = node.extension::<OpenCalls>() else {
         return;
