@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use noex_core::codec::{encode_to_store, text_of};
 use noex_core::explorer::tell_of_group;
+use noex_core::inspect::Role;
 use noex_core::mailbox::Info;
 use noex_core::{CallError, ExitReason, LocalNode, Pid, Wire, effects};
 use noex_gen_server::{Context, Flow, GenServer};
@@ -185,6 +186,8 @@ impl GenServer for Member {
     type Args = ();
     type Call = Never;
     type Cast = Never;
+
+    const __ROLE: Role = Role::Service;
 
     async fn init((): (), _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
         Ok(Self)
