@@ -197,7 +197,9 @@ impl OwnedChildren {
             return;
         }
 
-        let Identity { pid, server, name } = Identity::of(&*child);
+        let Identity {
+            pid, server, name, ..
+        } = Identity::of(&*child);
         let name = name.as_deref();
         let parent = self.owner.origin().process_type().server_type();
         if let Some(overdue) = overdue {
