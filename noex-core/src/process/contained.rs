@@ -11,8 +11,7 @@ use std::{fmt, mem, thread};
 
 use crate::call::dropping_state;
 use crate::exit::Panic;
-pub(super) use crate::panic::Clear;
-use crate::panic::{catch, keeping_location};
+use crate::panic::{Clear, catch, keeping_location};
 use crate::report;
 
 /// Owns a value, and drops it with [`drop_contained`].

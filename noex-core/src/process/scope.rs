@@ -7,12 +7,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use super::AnyProcess;
-use super::contained::{Clear, drop_and_log};
+use super::contained::drop_and_log;
 use super::entered::Entered;
 use crate::call::{CallError, LocalReplier, RemoteReplier};
 use crate::explorer::ForeignTasks;
 use crate::id::{Creation, EncodedKey, Pid};
 use crate::node::{LocalNode, node_of_runtime_or_default};
+use crate::panic::Clear;
 
 /// A call that was left without a reply, because its reply handle was dropped.
 #[derive(Debug)]
