@@ -3,7 +3,7 @@
 //! The rules are those of OTP's `gen_statem`.
 //!
 //! ```text
-//!   Event(e) ─► queue ─► Handle(e) ─► Handled(step) ─┬─ the same state ─► the next in the queue
+//!    push(e) ─► queue ─► Handle(e) ─► Handled(step) ─┬─ the same state ─► the next in the queue
 //!                 ▲                                  └─ another ─► Enter ─► Entered(step) ─┐
 //!                 └── inserted events, then postponed ones, then what was there before ◄───┘
 //! ```
@@ -72,8 +72,6 @@ impl<S, E> Step<S, E> {
 /// An input of the machine.
 #[derive(Debug)]
 pub(super) enum Input<S, E> {
-    /// An event arrived.
-    Event(E),
     /// The event of the last `Output::Handle` was handled.
     Handled(Step<S, E>),
     /// The event of the last `Output::Enter` was handled.
@@ -95,6 +93,9 @@ pub(super) struct Machine<S, E> {
     /// The previous state, until [`poll_output`](Self::poll_output) returns it in
     /// [`Output::Enter`].
     entering: Option<S>,
+    /// The inserted and released events, which come before `queue`. There can be any number of
+    /// them, so they are kept out of the queue that each event searches for a time-out.
+    ahead: VecDeque<E>,
     queue: VecDeque<Queued<E>>,
     postponed: Vec<E>,
     timeouts: SortedMap<TimeoutKey, Instant>,
@@ -118,6 +119,7 @@ impl<S: Eq + Clone, E: From<TimeoutKey>> Machine<S, E> {
             },
             state,
             enter_calls,
+            ahead: VecDeque::new(),
             queue: VecDeque::new(),
             postponed: Vec::new(),
             timeouts: SortedMap::new(),
@@ -125,9 +127,14 @@ impl<S: Eq + Clone, E: From<TimeoutKey>> Machine<S, E> {
         }
     }
 
+    /// Queues an event that has arrived. This is not an [`Input`], because it needs no time, and
+    /// reading the clock costs more than queueing.
+    pub(super) fn push(&mut self, event: E) {
+        self.queue.push_back(Queued::Event(event));
+    }
+
     pub(super) fn handle_input(&mut self, input: Input<S, E>, now: Instant) {
         match input {
-            Input::Event(event) => self.queue.push_back(Queued::Event(event)),
             Input::Handled(step) => self.handled(step, now),
             Input::Entered { from, step } => self.entered(from, step, now),
         }
@@ -150,9 +157,12 @@ impl<S: Eq + Clone, E: From<TimeoutKey>> Machine<S, E> {
         if let Some(from) = self.entering.take() {
             return Some(Output::Enter { from });
         }
-        let event = match self.queue.pop_front()? {
-            Queued::Event(event) => event,
-            Queued::Timeout(key) => key.into(),
+        let event = match self.ahead.pop_front() {
+            Some(event) => event,
+            None => match self.queue.pop_front()? {
+                Queued::Event(event) => event,
+                Queued::Timeout(key) => key.into(),
+            },
         };
         // Any event cancels the event time-out.
         self.cancel(TimeoutKey::Event);
@@ -173,7 +183,13 @@ impl<S: Eq + Clone, E: From<TimeoutKey>> Machine<S, E> {
             Queued::Event(event) => Some(event),
             Queued::Timeout(_) => None,
         });
-        self.postponed.iter().chain(queued)
+        self.postponed.iter().chain(&self.ahead).chain(queued)
+    }
+
+    /// Returns how many entries are searched when a time-out is cancelled.
+    #[cfg(test)]
+    pub(super) fn search_len(&self) -> usize {
+        self.queue.len()
     }
 
     fn handled(&mut self, step: Step<S, E>, now: Instant) {
@@ -215,10 +231,10 @@ impl<S: Eq + Clone, E: From<TimeoutKey>> Machine<S, E> {
         self.set_timeouts(step.timeouts, now);
     }
 
-    /// Puts `events` at the front of the queue, in their order.
+    /// Puts `events` before all other events, in their order.
     fn put_first(&mut self, events: Vec<E>) {
         for event in events.into_iter().rev() {
-            self.queue.push_front(Queued::Event(event));
+            self.ahead.push_front(event);
         }
     }
 

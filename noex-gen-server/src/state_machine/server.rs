@@ -154,10 +154,9 @@ impl<M: GenStateMachine> StateMachine<M> {
     }
 
     fn queue(&mut self, event: Event<M>, cx: &StateContext<M>) {
-        let now = Instant::now().into_std();
         let deadline = cx.stored_deadline();
         let with_deadline = EventWithDeadline::new(event, deadline, TraceContext::current());
-        self.machine.handle_input(Input::Event(with_deadline), now);
+        self.machine.push(with_deadline);
     }
 
     /// Handles the queued events. The future of each event is pinned before it is wrapped, so that

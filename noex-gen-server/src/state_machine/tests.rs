@@ -92,7 +92,7 @@ fn check(enter_calls: bool, events: &[&'static str], expected: &[&str]) {
             now += SECOND;
             machine.handle_timeout(now);
         } else {
-            machine.handle_input(Input::Event(*event), now);
+            machine.push(*event);
         }
         trace.extend(drain(&mut machine, now));
     }
@@ -189,13 +189,36 @@ fn an_expired_state_time_out_is_dropped_if_the_state_changes_first() {
     #[expect(clippy::disallowed_methods, reason = "any instant will do")]
     let now = Instant::now();
     let mut machine = Machine::new(1, false);
-    machine.handle_input(Input::Event("watch state"), now);
+    machine.push("watch state");
     assert_eq!(drain(&mut machine, now), ["1 watch state"]);
     assert_eq!(machine.poll_timeout(), Some(now + SECOND));
-    machine.handle_input(Input::Event("go"), now);
+    machine.push("go");
     machine.handle_timeout(now + SECOND);
     assert_eq!(drain(&mut machine, now + SECOND), ["1 go"]);
     assert_eq!(machine.poll_timeout(), None);
+}
+
+#[test]
+fn released_events_are_not_searched_and_come_before_an_expired_time_out() {
+    const COUNT: usize = 1_000;
+    #[expect(clippy::disallowed_methods, reason = "any instant will do")]
+    let now = Instant::now();
+    let mut machine: Machine<u8, &'static str> = Machine::new(1, false);
+    for _ in 0..COUNT {
+        machine.push("later");
+        assert_eq!(drain(&mut machine, now), ["1 later"]);
+    }
+    machine.push("go");
+    assert_eq!(machine.poll_output(), Some(Output::Handle("go")));
+    machine.handle_input(Input::Handled(rules(1, "go")), now);
+
+    for left in (1..=COUNT).rev() {
+        assert_eq!(machine.unhandled().count(), left);
+        assert_eq!(machine.poll_output(), Some(Output::Handle("later")));
+        machine.handle_input(Input::Handled(rules(2, "watch state now")), now);
+        assert_eq!(machine.search_len(), 1);
+    }
+    assert_eq!(drain(&mut machine, now), ["2 state time-out"]);
 }
 
 #[test]
@@ -220,7 +243,7 @@ fn an_enter_call_can_be_repeated_with_the_same_previous_state() {
     let now = Instant::now();
     let mut machine: Machine<u8, &'static str> = Machine::new(1, true);
     drain(&mut machine, now);
-    machine.handle_input(Input::Event("go"), now);
+    machine.push("go");
     assert_eq!(machine.poll_output(), Some(Output::Handle("go")));
     machine.handle_input(Input::Handled(rules(1, "go")), now);
     for answer in ["again", "again", "stay"] {
