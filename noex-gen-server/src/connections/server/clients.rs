@@ -57,6 +57,7 @@ pub(crate) enum OnTimer {
 
 pub(super) struct Clients<L> {
     node: LocalNode,
+    counts: Arc<Counts>,
     server: Pid,
     is_durable_entity: bool,
     list: List<L>,
@@ -74,13 +75,15 @@ pub(super) struct Clients<L> {
 impl<L: Ord + Clone + Wire> Clients<L> {
     pub(super) fn new(node: &LocalNode, server: Pid, is_durable: bool, has_presence: bool) -> Self {
         let is_entity = node.key_of(server).is_some();
+        let counts = Counts::of(node);
         let mut presence = Presence::new(has_presence);
         // Nothing records whether a durable server with a name had clients before this start.
-        if Counts::of(node).take_successor(server) || (is_durable && !is_entity) {
+        if counts.take_successor(server) || (is_durable && !is_entity) {
             presence.handle_cut(Instant::now().into_std());
         }
         Self {
             node: node.clone(),
+            counts,
             server,
             is_durable_entity: is_durable && is_entity,
             list: List::default(),
@@ -144,11 +147,10 @@ impl<L: Ord + Clone + Wire> Clients<L> {
         }
         drop(presence);
 
-        let counts = Counts::of(&self.node);
         if self.is_in_use() {
-            counts.set(self.server, self.list.len());
+            self.counts.set(self.server, self.list.len());
         } else {
-            counts.remove(self.server);
+            self.counts.remove(self.server);
         }
     }
 
@@ -175,7 +177,7 @@ impl<L: Ord + Clone + Wire> Clients<L> {
     }
 
     fn is_shutting_down(&self) -> bool {
-        Counts::of(&self.node).is_shutting_down()
+        self.counts.is_shutting_down()
     }
 
     /// A program drops its connections just before its node stops. A run of the handler on such a
@@ -297,6 +299,6 @@ impl<L: Ord + Clone + Wire> AnyClients for Mutex<Clients<L>> {
 
 impl<L> Drop for Clients<L> {
     fn drop(&mut self) {
-        Counts::of(&self.node).remove(self.server);
+        self.counts.remove(self.server);
     }
 }
