@@ -285,7 +285,7 @@ impl<'a> Editor<'a> {
         if let Some(time) = time {
             name = name.time(time).number(number);
         }
-        self.put(name, Fields(data.into()))?;
+        self.put(name, Fields::default().raw(data))?;
         if is_taken {
             self.bad_data = Some("the log already has an entry with this number");
         }

@@ -13,6 +13,9 @@ use noex_durable::backend::auxiliary_tables::MessageList;
 use noex_durable::backend::{Key, StoredTime};
 use redb::Error;
 
+/// The room that [`Fields`] leaves when it grows, which is enough for a few numbers and a checksum.
+const SPARE_BYTES: usize = 32;
+
 /// A part of the table. The comments give the fields of the name, and then those of the value. A
 /// *server* is a kind and a key.
 #[derive(Clone, Copy)]
@@ -110,9 +113,9 @@ impl Fields {
 
     /// Adds bytes of any length. They end with two zeros, so each zero in them is followed by 0xff.
     pub(super) fn text(mut self, text: &[u8]) -> Self {
-        for &byte in text {
-            self.0.push(byte);
-            if byte == 0 {
+        for piece in text.split_inclusive(|byte| *byte == 0) {
+            self = self.raw(piece);
+            if piece.last() == Some(&0) {
                 self.0.push(0xff);
             }
         }
@@ -121,6 +124,9 @@ impl Fields {
 
     /// Adds bytes of a fixed length, or the last field.
     pub(super) fn raw(mut self, bytes: &[u8]) -> Self {
+        if self.0.capacity() - self.0.len() < bytes.len() {
+            self.0.reserve(bytes.len() + SPARE_BYTES);
+        }
         self.0.extend_from_slice(bytes);
         self
     }
@@ -197,11 +203,13 @@ impl Parser<'_> {
     pub(super) fn text(&mut self) -> Vec<u8> {
         let mut text = Vec::new();
         loop {
-            let byte = self.0.get_u8();
-            if byte == 0 && self.0.get_u8() == 0 {
+            let length = self.0.iter().take_while(|byte| **byte != 0).count();
+            text.extend_from_slice(&self.0[..length]);
+            self.0.advance(length + 1);
+            if self.0.get_u8() == 0 {
                 return text;
             }
-            text.push(byte);
+            text.push(0);
         }
     }
 
@@ -373,4 +381,37 @@ pub(super) fn index_rows(
     }
 
     [ready, timed, stuck].into_iter().flatten()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_text_is_stored_with_its_zeros_escaped() {
+        let cases: [(&[u8], &[u8]); 6] = [
+            (b"", b"\0\0"),
+            (b"ab", b"ab\0\0"),
+            (b"\0", b"\0\xff\0\0"),
+            (b"\0\0a", b"\0\xff\0\xffa\0\0"),
+            (b"a\0\xffb", b"a\0\xff\xffb\0\0"),
+            (b"\xff\0", b"\xff\0\xff\0\0"),
+        ];
+        for (text, stored) in cases {
+            let fields = Fields::default().text(text);
+            assert_eq!(fields.0, stored);
+
+            let fields = fields.number(7);
+            let mut parser = Parser(&fields.0);
+            assert_eq!(parser.text(), text);
+            assert_eq!(parser.number(), 7);
+        }
+    }
+
+    #[test]
+    fn a_large_value_has_room_for_its_checksum() {
+        let value = Fields::default().number(1).raw(&[1; 1_000]);
+        let capacity = value.0.capacity();
+        assert_eq!(value.sealed(&Section::Views.name()).capacity(), capacity);
+    }
 }
