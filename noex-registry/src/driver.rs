@@ -143,7 +143,7 @@ impl Driver {
         self.rested = rested;
         self.replica.handle_skipped(node.skipped_time());
         // A private node has no other nodes, and a program may have many private ones.
-        if let Some(pause) = self.replica.pause(now(node).at)
+        if let Some(pause) = self.replica.pause(Instant::now().into_std())
             && !node.is_private()
         {
             report!(

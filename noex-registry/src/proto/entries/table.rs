@@ -47,7 +47,9 @@ impl Table {
     pub(crate) fn insert(&mut self, entry: &Entry) -> bool {
         let key = entry.key();
         let replaced = self.entry(&key, entry.origin());
-        if let Some(pid) = replaced.as_ref().and_then(Entry::process) {
+        if let Some(pid) = replaced.as_ref().and_then(Entry::process)
+            && entry.process() != Some(pid)
+        {
             self.processes.remove(&(pid, key.clone()));
         }
         if let Some(value) = entry.value() {
