@@ -17,6 +17,10 @@
 //! the chunk was touched, and before it sleeps, it runs one more tick after asking new calls to
 //! wake it. The last call of a node begins before the node is dropped, so the sweep finds it as
 //! well.
+//!
+//! A deadline is not computed from the tick in which its call started, because ticks can be late.
+//! Calls from another runtime get no timers either: asking tokio for the current runtime changes a
+//! reference count, and all calls would pay for that.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::task::Waker;

@@ -1,6 +1,19 @@
 //! Refuses the casts that would arrive behind a request to stop.
 //!
-//! The rules are in `docs/design/owned-children.md`.
+//! A server handles nothing behind a request to stop. Handling later casts would let a fast sender
+//! prolong the stop by a whole mailbox.
+//!
+//! These are not refused:
+//!
+//! - A cast to an entity, to a distributed child, or to a child whose mailbox will be kept. The
+//!   next process gets it.
+//! - A server's cast to itself. Handling it would never end a loop, so it is dropped and logged.
+//! - A cast that a durable sender has held for its commit. The sender already has `Ok`, so the cast
+//!   is dropped and logged.
+//! - A call. Its caller gets an error anyway.
+//!
+//! A refusal can fail the sender, and a link would pass that on. So once a server has refused a
+//! cast, only a kill or its parent's exit ends it over a link.
 
 use super::shared::{Header, INHERITED, STOP_QUEUED, State};
 use super::{AnyMailbox, Mailbox};

@@ -3,6 +3,9 @@
 //! A receiver usually learns without the lock that its queue is still empty, and so nothing can be
 //! notified when it becomes idle. While a sender waits for room, the receiver takes the lock instead.
 //! A watched worker therefore counts as having a waiting sender, and other processes pay nothing.
+//!
+//! A reply does not show that a worker is free, because handlers outlive timeouts, and keyed
+//! messages arrive too.
 
 use std::task::{Context, Poll, Waker};
 

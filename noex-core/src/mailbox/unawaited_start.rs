@@ -1,6 +1,8 @@
 //! Keeps the failure of a start that is not awaited, for the calls that come too late for `init`.
 //!
 //! Such a call races with `init`. It should report the same reason whether it wins or loses.
+//!
+//! If such a process ends in `init`, it keeps its link, and logs the reason.
 
 use std::task::{Context, Poll};
 

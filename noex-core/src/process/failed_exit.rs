@@ -1,7 +1,20 @@
 //! `FailedExit`: an abnormal exit, which is logged unless another process takes it.
 //!
 //! A failure travels up the links with the exit signals. So a tree that it ends logs one line, at
-//! its top. The rules are in `docs/design/owned-children.md`.
+//! its top.
+//!
+//! The decision is made under the receiver's lock, so a failure is not lost between two processes
+//! that exit at the same time. A linked process takes the exit in these cases:
+//!
+//! - It traps exits. It then logs `info_unhandled` if it has no handler, or `exit_unhandled` if it
+//!   ends before it reads the `Exit`.
+//! - It is the parent, and the signal ends it. It then inherits the first failure.
+//! - It is the parent on another node. That node logs nothing if the parent is already exiting
+//!   without trapping exits.
+//!
+//! A child that ends with its parent's reason logs nothing. For any other process that the signal
+//! ends, the exit counts as a new one. Monitors take nothing, because they often only wait for the
+//! end.
 
 use std::sync::Arc;
 

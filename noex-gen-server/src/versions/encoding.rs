@@ -1,4 +1,15 @@
 //! Chooses the format in which a state is written, and the type with which it is read.
+//!
+//! To decide whether a state fits the old format, noex compares values, and ignores the order in
+//! maps and hash sets. The bytes can't show that, because sets and lists have the same encoding.
+//! Changes are detected in the state's own encoding, because a migration that builds a new map
+//! would cause a write after every handler.
+//!
+//! A row that moves to a higher format and contains nothing unknown is rewritten from the loaded
+//! state. With an old name, it would be lost when the `alias` is removed.
+//!
+//! An operator does not switch the format for the whole cluster, because until the switch, a state
+//! that does not fit the old format could not be stored.
 
 use std::any::{Any, TypeId};
 use std::hash::RandomState;

@@ -1,5 +1,9 @@
 //! `Replica`: the copy of the list on one host. It is a process of its own, so that it also answers
 //! while its host is starting or busy.
+//!
+//! A replica only accepts changes from the last coordinator that has read it, and notifies the
+//! previous one, so that lists don't diverge. It reads errors and slow starts from the tables of
+//! its own node, so these survive a move of the coordinator.
 
 use std::sync::Arc;
 use std::time::Duration;

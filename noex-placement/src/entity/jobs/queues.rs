@@ -1,5 +1,12 @@
 //! Runs the queues of the jobs of an entity type, as the children of a distributed supervisor. So a
 //! queue only runs on a node that has its function.
+//!
+//! The queues of a function with only `limit_per_node` have a supervisor of their own, so that a
+//! new node gets some of them. If one of these is asked to move a second time, it runs empty
+//! however long that takes.
+//!
+//! Each alias of a function has queues too. Under a limit, they only pass a job on if its ID has
+//! their name, or two releases would pass it back and forth.
 
 use std::sync::Arc;
 use std::time::Duration;
