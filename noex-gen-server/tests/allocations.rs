@@ -244,7 +244,7 @@ fn a_timer_without_a_delay_needs_two_allocations() {
 }
 
 #[test]
-fn the_result_of_a_task_needs_no_link_and_no_acknowledgement() {
+fn the_result_of_a_task_needs_no_link() {
     let count = allocations_of(|cx| _ = cx.cast_when(async { 1 }));
-    assert!(count <= 7, "{count}");
+    assert!(count <= 8, "{count}");
 }

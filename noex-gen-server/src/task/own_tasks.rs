@@ -93,16 +93,14 @@ impl<S: GenServer> Context<S> {
 
         let options = SpawnOptions::default().unlinked_child_of(server);
         let task = node.spawn::<(), _, _>(options, |mut mailbox| async move {
-            let task = mailbox.pid();
             let run = async move {
                 let mut reason = ExitReason::Normal;
-                let has_run = gate.await.is_ok();
-                if has_run {
+                if gate.await.is_ok() {
                     reason = work.await.into_exit_reason();
                     report_if_failed(server, &reason);
                 }
                 if let Some(owner) = owner.upgrade() {
-                    owner.tasks.finish(task, has_run);
+                    owner.tasks.finish();
                 }
                 reason
             };
@@ -136,7 +134,7 @@ struct State {
     /// The number of tasks whose work has not returned, even if they have ended.
     unfinished: usize,
     /// The tasks whose results the server still wants.
-    awaited: SortedMap<Pid, Awaited>,
+    awaited: SortedMap<Pid, Origin>,
     /// Whether the server waits for events of its own.
     has_events: bool,
 }
@@ -146,13 +144,6 @@ struct OwnTask {
     pid: Pid,
     origin: Origin,
     kind: TaskKind,
-}
-
-struct Awaited {
-    origin: Origin,
-    /// Whether the result is in the mailbox. The task counts as running until the server takes it,
-    /// so that a durable entity is active if it moves.
-    is_posted: bool,
 }
 
 /// The method that has started a task.
@@ -188,12 +179,11 @@ impl OwnTasks {
         let state = self.0.lock();
         // A lost fence ends a server and its tasks together, and a task can be the first to end.
         let has_lost_work = cause == Cause::Killed && state.unfinished > 0;
-        let is_running = |task: &OwnTask| is_running(node, task.pid, &state.awaited);
         match state.tasks.as_deref() {
             Some(_) if state.has_events => Activity::Active,
             None | Some([]) => Activity::Idle,
             Some(_) if has_lost_work => Activity::Active,
-            Some(tasks) if tasks.iter().any(is_running) => Activity::Active,
+            Some(tasks) if tasks.iter().any(|task| node.is_alive(task.pid)) => Activity::Active,
             Some(_) => Activity::HadTasks,
         }
     }
@@ -205,7 +195,7 @@ impl OwnTasks {
 
     /// Stops waiting for the result of `task`. Returns its origin, if the result was awaited.
     pub(crate) fn forget_result(&self, task: Pid) -> Option<Origin> {
-        Some(self.0.lock().awaited.remove(&task)?.origin)
+        self.0.lock().awaited.remove(&task)
     }
 
     /// Returns the tasks that still owe a result, in order.
@@ -218,8 +208,7 @@ impl OwnTasks {
         let state = self.0.lock();
         let awaited = state.awaited.iter();
         awaited
-            .filter(|(_, result)| result.origin == Origin::Request)
-            .filter(|(task, _)| is_running(node, **task, &state.awaited))
+            .filter(|(task, origin)| **origin == Origin::Request && node.is_alive(**task))
             .count()
     }
 
@@ -246,30 +235,20 @@ impl OwnTasks {
             return node.end_process(pid, ExitReason::Shutdown);
         };
         if tasks.len() == tasks.capacity() {
-            tasks.retain(|task| {
-                let is_kept = is_running(node, task.pid, &state.awaited);
-                if !is_kept {
-                    state.awaited.remove(&task.pid);
-                }
-                is_kept
-            });
+            tasks.retain(|task| node.is_alive(task.pid));
+            state.awaited.retain(|task, _| node.is_alive(*task));
             // The next search for ended tasks comes after as many new ones as are running.
             tasks.reserve(tasks.len());
         }
         tasks.push(OwnTask { pid, origin, kind });
         if kind == TaskKind::CastWhen {
-            let is_posted = false;
-            state.awaited.insert(pid, Awaited { origin, is_posted });
+            state.awaited.insert(pid, origin);
         }
     }
 
-    /// Records that `task` is about to end. If its work `has_run`, any result is in the mailbox.
-    fn finish(&self, task: Pid, has_run: bool) {
-        let mut state = self.0.lock();
-        state.unfinished -= 1;
-        if let Some(result) = state.awaited.get_mut(&task) {
-            result.is_posted = has_run;
-        }
+    /// Records that the work of a task has returned.
+    fn finish(&self) {
+        self.0.lock().unfinished -= 1;
     }
 }
 
@@ -282,12 +261,8 @@ impl State {
         };
         is_wanted
             && (task.origin != Origin::Start || included.binary_search(&task.pid).is_ok())
-            && is_running(node, task.pid, &self.awaited)
+            && node.is_alive(task.pid)
     }
-}
-
-fn is_running(node: &LocalNode, task: Pid, awaited: &SortedMap<Pid, Awaited>) -> bool {
-    node.is_alive(task) || awaited.get(&task).is_some_and(|result| result.is_posted)
 }
 
 fn report_if_failed(server: Pid, reason: &ExitReason) {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use noex_core::mailbox::Info;
 use noex_core::process::current_pid;
 use noex_core::{Pid, TraceContext};
+use tokio::sync::oneshot;
 
 use super::own_tasks::TaskKind;
 use crate::context::pending_work::Message;
@@ -80,7 +81,11 @@ impl<S: GenServer> Context<S> {
         let server = Arc::clone(self.process());
         self.spawn_as(TaskKind::CastWhen, async move {
             let cast = Message::cast::<S>(work.await);
-            server.post(TaskResult::info(cast));
+            let (result, taken) = TaskResult::info(cast);
+            server.post(result);
+            // The task lives until the server takes its result, so that a durable entity counts as
+            // active if it moves, and so that a monitor or a link that is set before then finds it.
+            let _dropped: Result<(), _> = taken.await;
         })
     }
 }
@@ -90,15 +95,20 @@ pub(crate) struct TaskResult {
     pub(crate) task: Pid,
     pub(crate) cast: Message,
     pub(crate) trace: Option<TraceContext>,
+    _until_taken: oneshot::Sender<()>,
 }
 
 impl TaskResult {
-    /// Returns the item that delivers `cast` as the result of the current task.
-    fn info(cast: Message) -> Info {
-        Info::Other(Box::new(Self {
+    /// Returns the item that delivers `cast` as the result of the current task, and a channel that
+    /// closes when the item is taken.
+    fn info(cast: Message) -> (Info, oneshot::Receiver<()>) {
+        let (until_taken, taken) = oneshot::channel();
+        let result = Self {
             task: current_pid().expect("a task is a process"),
             cast,
             trace: TraceContext::current(),
-        }))
+            _until_taken: until_taken,
+        };
+        (Info::Other(Box::new(result)), taken)
     }
 }

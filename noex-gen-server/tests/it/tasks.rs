@@ -6,9 +6,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use noex_core::mailbox::Info;
 use noex_core::process::SpawnOptions;
-use noex_core::{ExitReason, LocalNode, Pid};
+use noex_core::{ExitReason, LocalNode, Pid, ReplyTo};
 use noex_gen_server::task::{Task, await_many, yield_many};
+use noex_gen_server::{Context, Flow, GenServer};
 use noex_testkit::memory::{id, on, soon};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
@@ -222,4 +224,44 @@ async fn a_failure_in_a_stream_without_links_is_one_of_its_values() {
         values[..],
         [Ok(1), Err(ExitReason::Panic(_)), Ok(3)]
     ));
+}
+
+/// Watches a task whose result is already in the mailbox, and replies with the task's exit reason.
+struct LateWatcher(Option<ReplyTo<ExitReason>>);
+
+impl GenServer for LateWatcher {
+    type Args = ();
+    type Call = ReplyTo<ExitReason>;
+    type Cast = ();
+
+    async fn init((): (), _cx: &mut Context<Self>) -> Result<Self, ExitReason> {
+        Ok(Self(None))
+    }
+
+    async fn handle_call(&mut self, reply: Self::Call, cx: &mut Context<Self>) -> Flow {
+        self.0 = Some(reply);
+        let task = cx.cast_when(async {});
+        after(1, ()).await;
+        cx.monitor(task);
+        cx.link(task);
+        Flow::Continue
+    }
+
+    async fn handle_cast(&mut self, (): (), _cx: &mut Context<Self>) -> Flow {
+        Flow::Continue
+    }
+
+    async fn handle_info(&mut self, info: Info, _cx: &mut Context<Self>) -> Flow {
+        if let Info::Down(down) = info {
+            self.0.take().unwrap().send(down.reason);
+        }
+        Flow::Continue
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_handler_that_calls_cast_when_can_monitor_and_link_a_task_that_is_done() {
+    let node = LocalNode::start(id(1));
+    let watcher = LateWatcher::start(()).on(&node).await.unwrap();
+    assert_eq!(watcher.call(|reply| reply).await, Ok(ExitReason::Normal));
 }
