@@ -1,13 +1,12 @@
 //! Compares entities with ordinary servers, and measures a handover under load.
 //!
 //! ```text
-//! cargo bench --bench entities
-//! cargo bench --bench entities -- local      # or remote, memory, handover, deployment
+//! cd benches
+//! cargo run --release -p entities
+//! cargo run --release -p entities -- local   # or remote, memory, handover, deployment
 //! ```
 //!
 //! Entities and servers are measured in turn. Each ratio is the median of the rounds.
-
-#![expect(clippy::unwrap_used, reason = "a benchmark ends at the first error")]
 
 use std::hint::black_box;
 use std::io::{BufRead, BufReader};
@@ -69,9 +68,7 @@ fn main() {
             }
         });
     }
-    let only = std::env::args()
-        .nth(1)
-        .filter(|argument| argument != "--bench");
+    let only = std::env::args().nth(1);
     for part in ["local", "remote", "memory", "handover", "deployment"] {
         match part {
             _ if only.as_ref().is_some_and(|only| only != part) => {}
@@ -281,7 +278,6 @@ async fn handover() {
 
 /// Replaces the only host of 100,000 idle durable entities. The test cluster has one thread and a
 /// paused clock, so the real time is that of the processor, without a network or a database.
-#[expect(clippy::disallowed_methods, reason = "the clock of tokio is paused")]
 #[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn deployment() {
     const KEYS: u64 = 100_000;

@@ -2,8 +2,9 @@
 //! several rounds, and each figure is the median of these rounds.
 //!
 //! ```text
-//! cargo bench -p noex-store --bench store                      # all but `pages` and `outages`; it takes long
-//! cargo bench -p noex-store --bench store -- file calls log    # some parts, on one store
+//! cd benches
+//! cargo run --release -p store                     # all but `pages` and `outages`; it takes long
+//! cargo run --release -p store -- file calls log   # some parts, on one store
 //! ```
 //!
 //! | argument | what it selects |
@@ -30,11 +31,6 @@
 //! | `tiny` | sizes that only show whether the benchmark works |
 //!
 //! The store file and the database are created in `TMPDIR`, which should be on a real disk.
-#![expect(
-    clippy::disallowed_methods,
-    clippy::unwrap_used,
-    reason = "a benchmark, in real time"
-)]
 
 mod speed;
 mod calls;
@@ -100,10 +96,7 @@ fn main() -> ExitCode {
     let mut page_rows = None;
     let mut steady_time = Duration::from_secs(rounds::scaled(20, 2));
     let mut receivers = rounds::scaled(1_000_000, 2_500);
-    for argument in env::args()
-        .skip(1)
-        .filter(|argument| !argument.starts_with('-'))
-    {
+    for argument in env::args().skip(1) {
         let find = |names: &[&'static str]| names.iter().copied().find(|name| *name == argument);
         if let Some(Ok(seconds @ 1..)) = argument.strip_prefix("steady=").map(str::parse) {
             steady_time = Duration::from_secs(seconds);

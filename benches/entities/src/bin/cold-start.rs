@@ -2,18 +2,17 @@
 //! the slowest call while one of its nodes stops.
 //!
 //! ```text
-//! cargo bench --bench cold_start                 # 10x20 and 30x20
-//! cargo bench --bench cold_start -- 20x5         # 20 nodes with 5 types each
-//! cargo bench --bench cold_start -- log 10x2     # with the log of each node
-//! cargo bench --bench cold_start -- simulated 200x1
+//! cd benches
+//! cargo run --release -p entities --bin cold-start               # 10x20 and 30x20
+//! cargo run --release -p entities --bin cold-start -- 20x5       # 20 nodes with 5 types each
+//! cargo run --release -p entities --bin cold-start -- log 10x2   # with the log of each node
+//! cargo run --release -p entities --bin cold-start -- simulated 200x1
 //! ```
 //!
 //! Each node is a process. All start at once, with three seeds. Each hosts its movable types one
 //! after the other, and then calls 64 keys of each. When the hosts have shared the slots, one node
 //! stops while the others make calls. The processor time is read from `/proc`, so this needs Linux.
 //! With `simulated`, only the start is measured, on the test cluster and with its network.
-
-#![expect(clippy::unwrap_used, reason = "a benchmark ends at the first error")]
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;

@@ -1,4 +1,4 @@
-//! Starts the programs in `peers` that use another job system. They are not a part of the
+//! Starts the programs in `benches` that use another job system. They are not a part of the
 //! workspace.
 
 use std::path::PathBuf;
@@ -16,7 +16,7 @@ impl Peer {
         let root = env!("CARGO_MANIFEST_DIR");
         let program = PathBuf::from(format!("{root}/../../{folder}/target/release/{name}-peer"));
         if !program.exists() {
-            println!("for {name}: cargo build --release --manifest-path {folder}/Cargo.toml");
+            println!("for {name}: run cargo build --release in {folder}");
             return None;
         }
         Some(Self(program))
