@@ -72,6 +72,14 @@ build_rust() {
     cp "$cargo_output/$2" "$bins/"
 }
 
+# The program `noex` belongs to the workspace in the root, and is built with its profile.
+build_cli() {
+    local target=${cargo_output%/*}/cli
+    cargo build --profile "$cargo_profile" --quiet --manifest-path ../Cargo.toml -p noex-cli \
+        --target-dir "$target"
+    cp "$target/${cargo_output##*/}/noex" "$bins/"
+}
+
 has_erlang() {
     local release
     hash openssl 2>/dev/null &&
