@@ -22,6 +22,10 @@ const SUBJECTS_MAX: usize = 64;
 #[derive(Debug, Default)]
 pub(crate) struct Repeats {
     recent: SortedMap<Cause, Recent>,
+    /// No cause is due before this time.
+    earliest_due: Duration,
+    /// A site that is known to have [`SUBJECTS_MAX`] subjects.
+    full_site: Option<usize>,
     /// Whether a task waits to log the repetitions.
     pub(super) has_task: bool,
 }
@@ -36,8 +40,9 @@ struct Recent {
 impl Repeats {
     /// Returns `line` if it must be logged now.
     pub(super) fn add(&mut self, cause: Cause, mut line: Line, now: Duration) -> Option<Line> {
-        self.recent
-            .retain(|_, recent| recent.repetitions.is_some() || now < recent.due);
+        if now >= self.earliest_due {
+            self.forget_quiet(now);
+        }
         let cause = self.within_limits(cause);
         line.has_mixed_causes = cause.text.is_none();
         if let Some(recent) = self.recent.get_mut(&cause) {
@@ -48,6 +53,7 @@ impl Repeats {
             due: now + FIRST_INTERVAL,
             repetitions: None,
         };
+        self.earliest_due = self.earliest_due.min(recent.due);
         self.recent.insert(cause, recent);
         Some(line)
     }
@@ -68,6 +74,7 @@ impl Repeats {
 
     /// Returns all lines with a count, and forgets all causes.
     pub(super) fn take_all(&mut self) -> Vec<Line> {
+        self.full_site = None;
         let recent = std::mem::take(&mut self.recent).into_values();
         recent.filter_map(|recent| recent.repetitions).collect()
     }
@@ -78,25 +85,22 @@ impl Repeats {
             .any(|recent| recent.repetitions.is_some())
     }
 
-    fn within_limits(&self, cause: Cause) -> Cause {
+    fn within_limits(&mut self, cause: Cause) -> Cause {
         if self.recent.contains_key(&cause) {
             return cause;
         }
 
-        let mut subjects: Vec<_> = self
+        let first = Cause {
+            text: None,
+            ..cause
+        };
+        let texts = self
             .recent
-            .keys()
-            .filter(|known| known.site == cause.site)
-            .map(|known| known.subject)
-            .collect();
-        let texts = subjects
-            .iter()
-            .filter(|subject| **subject == cause.subject)
+            .range(first..)
+            .take_while(|(known, _)| known.site == cause.site && known.subject == cause.subject)
             .count();
-        subjects.dedup();
-
         let (subject, text) = match texts {
-            0 if subjects.len() >= SUBJECTS_MAX => (None, None),
+            0 if self.is_full(cause.site) => (None, None),
             TEXTS_MAX.. => (cause.subject, None),
             _ => (cause.subject, cause.text),
         };
@@ -105,5 +109,29 @@ impl Repeats {
             text,
             ..cause
         }
+    }
+
+    /// Returns `true` if `site` has no room for another subject.
+    fn is_full(&mut self, site: usize) -> bool {
+        if self.full_site == Some(site) {
+            return true;
+        }
+        let of_site = self.recent.keys().filter(|known| known.site == site);
+        let mut subjects: Vec<_> = of_site.map(|known| known.subject).collect();
+        subjects.dedup();
+        let is_full = subjects.len() >= SUBJECTS_MAX;
+        if is_full {
+            self.full_site = Some(site);
+        }
+        is_full
+    }
+
+    /// Forgets the causes that are due, and have no repetitions.
+    fn forget_quiet(&mut self, now: Duration) {
+        self.recent
+            .retain(|_, recent| recent.repetitions.is_some() || now < recent.due);
+        let dues = self.recent.values().map(|recent| recent.due);
+        self.earliest_due = dues.min().unwrap_or(Duration::MAX);
+        self.full_site = None;
     }
 }
