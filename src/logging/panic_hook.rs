@@ -82,10 +82,7 @@ fn log_panic(info: &PanicHookInfo<'_>) {
 fn shorten(backtrace: &str) -> String {
     let is_location = |line: &&str| line.trim_start().starts_with("at ");
     let is_runtime = |line: &str| {
-        let frames = [
-            "noex_core::panic::catch",
-            "__rust_begin_short_backtrace",
-        ];
+        let frames = ["noex_core::panic::catch", "__rust_begin_short_backtrace"];
         frames.iter().any(|frame| line.contains(frame))
     };
     let lines: Vec<&str> = backtrace
