@@ -82,7 +82,7 @@ fn core_layer(path: &str) -> usize {
     if path.starts_with("codec/payload") || path.starts_with("codec::payload") {
         return CORE_LAYERS.len();
     }
-    let module = words(path).next().unwrap();
+    let module = words(path).next().expect("a path has a first word");
     let layer = CORE_LAYERS.iter().position(|it| it.contains(&module));
     layer.unwrap_or(CORE_LAYERS.len())
 }

@@ -39,8 +39,8 @@ fn servers(files: &Files) -> Vec<(String, String)> {
         let package = package.replace('-', "_");
         let module = file.trim_end_matches(".rs").replace('/', "::");
         for rest in code.split(" GenServer for ").skip(1) {
-            let name = words(rest).next().unwrap();
-            let block = rest.split("\n}").next().unwrap();
+            let name = words(rest).next().expect("a name follows");
+            let block = rest.split("\n}").next().expect("a split has a first part");
             servers.push((format!("{package}::{module}::{name}"), block.to_owned()));
         }
     }
