@@ -10,7 +10,7 @@ use crate::{arg, peer};
 /// The number of batches whose median is the result.
 const BATCHES: usize = 3;
 
-/// After this much real time, the batches so far have to do.
+/// After this much real time, the cheaper of two batches has to do.
 const PATIENCE: Duration = Duration::from_millis(400);
 
 /// Yields the numbers of the rounds, and prints the nanoseconds of CPU time for each unit of work
@@ -67,16 +67,14 @@ impl Rounds {
         let cost = time.as_nanos() as f64 / (self.batch_size * self.units) as f64;
         let is_late = self.began.elapsed() > self.patience;
         if self.next == 1 {
-            // Beside a round of this length, a cold start does not matter.
-            if time > 2 * self.patience {
-                return Some(cost);
-            }
-        } else if time >= self.batch_time_min || (is_late && self.costs.is_empty()) {
+            // This round has warmed up.
+        } else if time >= self.batch_time_min || is_late {
             self.costs.push(cost);
         } else {
             self.batch_size *= 2;
         }
-        if self.costs.len() == BATCHES || (is_late && !self.costs.is_empty()) {
+        // One batch is never enough, because work that the setup has left behind can fall into it.
+        if self.costs.len() == BATCHES || (is_late && self.costs.len() > 1) {
             self.costs.sort_by(f64::total_cmp);
             return Some(self.costs[(self.costs.len() - 1) / 2]);
         }
