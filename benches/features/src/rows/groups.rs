@@ -1,6 +1,7 @@
 //! Groups, presence, publishing and connections on one node.
 
 use std::collections::{BTreeSet, HashMap};
+use std::iter;
 use std::sync::Mutex;
 
 use noex::prelude::*;
@@ -33,7 +34,9 @@ async fn beside_team(n: u64) -> Outcome<Pid> {
 }
 
 async fn join_and_leave(pid: Pid) -> Outcome {
-    for _ in rounds(1) {
+    // The first yields run what the setup has queued, which takes longer than one round of warm-up.
+    let timed = iter::once_with(|| rounds(1)).flatten();
+    for _ in (0..1_000).chain(timed) {
         Group("team").join(pid)?;
         yield_now().await;
         check(Group("team").leave(pid), true)?;
