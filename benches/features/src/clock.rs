@@ -7,7 +7,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::{arg, peer};
 
-/// The number of batches whose median is the result.
+/// The result is the median of this many batches.
 const BATCHES: usize = 3;
 
 /// After this much real time, the cheaper of two batches has to do.

@@ -20,7 +20,7 @@ pub trait ExitHook: Send + Sync + 'static {
 }
 
 impl LocalNode {
-    /// Sets the hook that is told of the ends of processes. Later calls have no effect.
+    /// Sets the hook that is notified when a process exits. Later calls have no effect.
     #[doc(hidden)]
     pub fn install_exit_hook(&self, hook: Arc<dyn ExitHook>) {
         self.inner().exit_hook.get_or_init(|| hook);

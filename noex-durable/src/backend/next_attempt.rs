@@ -1,7 +1,7 @@
 //! Pure: `NextAttempt`, which says when a message or a timer is tried next.
 //!
-//! `retry --now` gives a failed row another value than a retry of a parked one. Otherwise a job
-//! would forget for how long it has stood still, and repeat a step whose ID has expired.
+//! `retry --now` stores different values for a failed row and a parked one. Otherwise a job would
+//! lose track of how long it has waited, and repeat a step after the step's ID has expired.
 
 use std::ops::RangeInclusive;
 

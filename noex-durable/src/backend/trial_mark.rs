@@ -1,6 +1,6 @@
 //! Pure: the stored form of a parked row that has *trials*, which are its hourly attempts.
 //!
-//! Such a row is an ordinary failed one, whose `due` is its next trial. Only a mark before its
+//! It is stored as an ordinary failed row, with its next trial in `due`. Only a prefix in its
 //! error makes it count as parked. So a trial needs no scan, and [`NextAttempt::PARKED`] always
 //! means that a row waits for an operator. `docs/design/auxiliary-rows.md` has the rules.
 //!

@@ -6,8 +6,8 @@
 //! be stored just after its caller has left.
 //!
 //! Commits that are put off fill each batch, and get at least a sixteenth of the commits. A new
-//! call, other work or the end of the server gives such a commit a place in the order again. A call
-//! whose commit is put off has run, and fails with `Timeout`.
+//! call, other work or the end of the server gives such a commit a place in the order again. If a
+//! call's commit is put off, its handler has run, but the call fails with `Timeout`.
 //!
 //! Serving the newest first would need no estimate. But callers in a loop never let the queue run
 //! empty, so after one stall, some of them would fail forever. Here, that only happens if they wait

@@ -1,7 +1,8 @@
 //! When a parked message or job gets its next *trial*, and `FailedCounts`, which that depends on.
 //!
-//! A message whose trial has never ended runs alone once more, and then gets no more trials, or it
-//! would abort the program each hour. A failed trial does not count towards a failing function.
+//! If a trial never ends, the message runs alone once more and then gets no more trials. Otherwise
+//! it would abort the program each hour.
+//! A failed trial does not count towards a failing function.
 
 use std::sync::Arc;
 use std::time::Duration;

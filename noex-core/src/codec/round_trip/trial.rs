@@ -287,7 +287,7 @@ fn try_out(candidate: &Payload, compact: &Payload, exact: &Written, copy: Copier
     }
 }
 
-/// Decodes a copy from `input`, whose shared parts are `parts`. The error has the path of the field.
+/// Decodes a copy from `input` and its shared `parts`. An error includes the path of the field.
 pub(in crate::codec) fn check(
     copy: Copier,
     input: Reader<'_>,
