@@ -10,7 +10,7 @@ use noex_durable::backend::{Backend, Row, StoreError};
 use percent_encoding::percent_decode_str;
 
 use crate::copy::check_is_whole;
-use crate::file::{FileStore, Snapshot};
+use crate::file::{FileStore, Snapshot, Verify};
 use crate::portable::Portable;
 
 /// What to do if a database has no store.
@@ -97,7 +97,7 @@ async fn open_or_create(url: &str, opener: Opener) -> Result<Arc<dyn Backend>, O
 /// The same as [`open`].
 pub async fn open_to_read(url: &str) -> Result<Box<dyn Rows>, StoreError> {
     let rows: Box<dyn Rows> = match file_of(url) {
-        Some(path) => Box::new(Snapshot::of_any(&path)?.ok_or_else(not_shared)?),
+        Some(path) => Box::new(Snapshot::of_any(&path, Verify::PagesRead)?.ok_or_else(not_shared)?),
         None => {
             let (written, cleaned) = database_of(url)?;
             postgres::open_to_read(written, &cleaned).await?

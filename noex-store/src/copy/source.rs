@@ -10,7 +10,7 @@ use super::error::CopyError;
 use super::reader::Reader;
 use super::sole_lease::SoleLease;
 use super::target::check_is_whole;
-use crate::file::Snapshot;
+use crate::file::{Snapshot, Verify};
 use crate::open::{IfMissing, file_of, open_database};
 use crate::portable::{AuxiliaryRow, AuxiliaryTable, Export};
 
@@ -46,7 +46,7 @@ impl Source {
 
     /// Opens a file as it is at this moment, even if its node runs.
     pub(super) fn open_running(path: &Path) -> Result<Self, CopyError> {
-        let file = Snapshot::of_any(path).map_err(CopyError::Source)?;
+        let file = Snapshot::of_any(path, Verify::WholeFile).map_err(CopyError::Source)?;
         Ok(Self::File(file.ok_or(CopyError::SourceNotShared)?.into()))
     }
 

@@ -6,6 +6,7 @@
 //! and savepoints, which a store does not have.
 
 use std::collections::BTreeMap;
+use std::io::{self, ErrorKind};
 
 use twox_hash::XxHash3_128;
 
@@ -30,6 +31,8 @@ pub(super) struct Checksums {
     region_header_pages: u64,
     /// The pages by their offset. Only the lower half of each checksum is kept, to save memory.
     pages: BTreeMap<u64, Expected>,
+    /// The commit that a reader [follows](Self::follow).
+    followed: Vec<u8>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -68,7 +71,7 @@ pub(super) const fn was_closed(header: &[u8; HEADER_SIZE]) -> bool {
 
 /// Returns a header that has only the last durable commit of `header`, without redb's own tables. A
 /// snapshot does not protect their pages, and redb needs none of them. Returns `None` after damage.
-pub(super) fn header_of_image(header: &[u8; HEADER_SIZE]) -> Option<Vec<u8>> {
+pub(super) fn header_of_image(header: &[u8; HEADER_SIZE]) -> Option<[u8; HEADER_SIZE]> {
     let is_second_latest = header[FLAGS] & SECOND_COMMIT_IS_LATEST != 0;
     let is_latest_durable = header[FLAGS] & LATEST_IS_NOT_DURABLE == 0;
     let start = if is_second_latest == is_latest_durable {
@@ -89,7 +92,7 @@ pub(super) fn header_of_image(header: &[u8; HEADER_SIZE]) -> Option<Vec<u8>> {
 
     let mut image = [&header[..64], &commit, &commit].concat();
     image[FLAGS] = NOT_CLOSED | TWO_PHASES;
-    Some(image)
+    image.try_into().ok()
 }
 
 impl Checksums {
@@ -99,7 +102,7 @@ impl Checksums {
         let mut checksums = Self {
             region_pages: field(16) + field(20),
             region_header_pages: field(16),
-            pages: BTreeMap::new(),
+            ..Self::default()
         };
         let commit = if header[FLAGS] & SECOND_COMMIT_IS_LATEST == 0 {
             &header[64..]
@@ -115,13 +118,34 @@ impl Checksums {
         checksums
     }
 
+    /// Continues with the commit that a reader beside a writer takes from `header`. What is known of
+    /// the same commit is kept, because redb does not read the pages in its cache again.
+    pub(super) fn follow(&mut self, header: &[u8; HEADER_SIZE]) {
+        let Some(header) = header_of_image(header) else {
+            return;
+        };
+        if self.followed != header[64..] {
+            *self = Self::new(&header);
+            self.followed = header[64..].into();
+        }
+    }
+
     pub(super) fn handle_write(&mut self, offset: u64, page: &[u8]) {
         let checksum = hash(page);
         self.pages.insert(offset, Expected::Written { checksum });
     }
 
-    /// Returns `true` if `page` is what belongs at `offset`, and then notes its children.
-    pub(super) fn verify(&mut self, offset: u64, page: &[u8]) -> bool {
+    /// Fails unless `page` is what belongs at `offset`. Otherwise it notes the page's children.
+    pub(super) fn verify(&mut self, offset: u64, page: &[u8]) -> io::Result<()> {
+        let is_header = offset == 0;
+        if is_header || self.accepts(offset, page) {
+            return Ok(());
+        }
+        let reason = format!("the page at byte {offset} of the file is damaged");
+        Err(io::Error::new(ErrorKind::InvalidData, reason))
+    }
+
+    fn accepts(&mut self, offset: u64, page: &[u8]) -> bool {
         match self.pages.get(&offset).copied() {
             Some(Expected::Stored { checksum, tree, .. }) => {
                 if used_bytes(page, tree).map(hash) != Some(checksum) {

@@ -453,7 +453,7 @@ mod tests {
         use redb::StorageBackend;
         use redb::backends::FileBackend;
 
-        use crate::file::snapshot::Snapshot;
+        use crate::file::snapshot::{Snapshot, Verify};
 
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("shop.db");
@@ -462,12 +462,16 @@ mod tests {
         let ranges = FileBackend::new(node.file.try_clone().unwrap());
         assert!(ranges.try_lock_range(Unbounded, Unbounded).unwrap());
 
-        let error = Snapshot::of_any(&path).err().unwrap();
+        let error = Snapshot::of_any(&path, Verify::PagesRead).err().unwrap();
         assert!(matches!(error, StoreError::Unavailable(_)), "{error}");
         assert!(error.to_string().contains("can't be locked"), "{error}");
 
         ranges.unlock_range(Unbounded, Unbounded).unwrap();
         drop(node);
-        assert!(Snapshot::of_any(&path).unwrap().is_some());
+        assert!(
+            Snapshot::of_any(&path, Verify::PagesRead)
+                .unwrap()
+                .is_some()
+        );
     }
 }

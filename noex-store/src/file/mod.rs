@@ -23,4 +23,4 @@ mod shared_file;
 mod image;
 
 pub(crate) use file_store::FileStore;
-pub(crate) use snapshot::Snapshot;
+pub(crate) use snapshot::{Snapshot, Verify};

@@ -18,11 +18,12 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use std::{io, thread};
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use redb::backends::FileBackend;
 use redb::{BackendError, StorageBackend};
 
 use super::access;
+use super::checksums::Checksums;
 use super::disk::{self, Space, megabytes};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
@@ -37,6 +38,8 @@ pub(super) struct SharedFile(Arc<Shared>);
 struct Shared {
     state: RwLock<State>,
     checks_since_read: AtomicU32,
+    /// `None` if the pages are verified elsewhere.
+    checksums: Option<Mutex<Checksums>>,
 }
 
 #[derive(Debug)]
@@ -60,12 +63,14 @@ struct GaveUp {
 }
 
 impl SharedFile {
-    pub(super) fn new(file: File) -> io::Result<Self> {
+    /// With `checksums`, it verifies each page that redb reads.
+    pub(super) fn new(file: File, checksums: Option<Checksums>) -> io::Result<Self> {
         let space = disk::space_of(&file);
         let backend = FileBackend::new(file.try_clone()?);
         let shared = Arc::new(Shared {
             state: RwLock::new(State::Open { backend, file }),
             checks_since_read: AtomicU32::new(0),
+            checksums: checksums.map(Mutex::new),
         });
         if let Some(space) = space {
             let shared = Arc::downgrade(&shared);
@@ -155,7 +160,14 @@ impl StorageBackend for SharedFile {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
-        self.with_backend(|file| file.read(offset, out))
+        self.with_backend(|file| file.read(offset, out))?;
+        if let Some(checksums) = &self.0.checksums {
+            match (offset, <&[u8; _]>::try_from(&*out)) {
+                (0, Ok(header)) => checksums.lock().follow(header),
+                _ => checksums.lock().verify(offset, out)?,
+            }
+        }
+        Ok(())
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {

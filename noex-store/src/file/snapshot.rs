@@ -17,16 +17,27 @@ use redb::{ConcurrencyMode, Database, DatabaseError, Error, ReadOnlyDatabase, Re
 
 use super::access;
 use super::auxiliary::Client;
+use super::checksums::Checksums;
 use super::image::Image;
 use super::locked_file::{CACHE_SIZE, is_being_replaced, store_error};
 use super::migrations::schema_of;
 use super::shared_file::SharedFile;
 use super::staged_file::StagedFile;
+use super::verified_file::VerifiedFile;
 use super::view::View;
 
 /// The attempts to open a file whose node is just starting or ending.
 const ATTEMPTS: u32 = 20;
 const RETRY_DELAY: Duration = Duration::from_millis(50);
+
+/// What a snapshot checks for damage.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Verify {
+    /// Each page when it is read, so that a lookup stays quick in a large file.
+    PagesRead,
+    /// All pages when the file is opened. A copy thus finds damage in the indexes too.
+    WholeFile,
+}
 
 pub(crate) struct Snapshot {
     moment: Arc<Moment>,
@@ -58,13 +69,13 @@ impl Snapshot {
     /// Opens a file that no node uses, and keeps nodes from opening it. Returns `None` if a node
     /// has it open.
     pub(crate) fn of_closed(path: &Path) -> Result<Option<Self>, StoreError> {
-        retry(path, || Self::open_closed(path))
+        retry(path, || Self::open_closed(path, Verify::WholeFile))
     }
 
     /// Opens a file whether or not a node uses it. Returns `None` if that node does not share it.
-    pub(crate) fn of_any(path: &Path) -> Result<Option<Self>, StoreError> {
-        retry(path, || match Self::open_closed(path)? {
-            None if cfg!(target_os = "linux") => Self::open_shared(path),
+    pub(crate) fn of_any(path: &Path, verify: Verify) -> Result<Option<Self>, StoreError> {
+        retry(path, || match Self::open_closed(path, verify)? {
+            None if cfg!(target_os = "linux") => Self::open_shared(path, verify),
             closed => Ok(closed),
         })
     }
@@ -93,7 +104,7 @@ impl Snapshot {
         self.moment.with_view(work)
     }
 
-    fn open_closed(path: &Path) -> Result<Option<Self>, Error> {
+    fn open_closed(path: &Path, verify: Verify) -> Result<Option<Self>, Error> {
         let file = File::open(path)?;
         match file.try_lock_shared() {
             Ok(()) if !is_being_replaced(path) && access::is_at(&file, path)? => {}
@@ -103,7 +114,7 @@ impl Snapshot {
         if file.metadata()?.len() == 0 {
             return Err(Error::Corrupted("the file is empty".into()));
         }
-        Self::open_unshared(file, path).map(Some)
+        Self::open_unshared(file, path, verify).map(Some)
     }
 
     /// If reading the node's file fails, `reader` is left with that file.
@@ -120,29 +131,34 @@ impl Snapshot {
         // A compaction may have replaced the file in the meantime.
         drop(file);
         let file = {
-            let shared = reader.insert(SharedFile::new(File::open(path)?)?);
+            let shared = reader.insert(SharedFile::new(File::open(path)?, None)?);
             let database = open_beside_node(&mut Database::builder(), shared)?;
             let _snapshot = database.begin_read()?;
             image.finish(shared)?
         };
         *reader = None;
-        Self::open_unshared(file, path).map(Some)
+        Self::open_unshared(file, path, Verify::WholeFile).map(Some)
     }
 
-    fn open_unshared(file: File, path: &Path) -> Result<Self, Error> {
+    fn open_unshared(file: File, path: &Path, verify: Verify) -> Result<Self, Error> {
         // The repair after a crash stays in memory, because the changes are never applied.
-        let database = Database::builder()
-            .set_cache_size(CACHE_SIZE / 4)
-            .set_check_integrity_on_open(true)
-            .create_with_backend(StagedFile::new(file))?;
+        let file = StagedFile::new(file);
+        let database = match verify {
+            Verify::PagesRead => VerifiedFile::open(file, CACHE_SIZE / 4, None)?,
+            Verify::WholeFile => Database::builder()
+                .set_cache_size(CACHE_SIZE / 4)
+                .set_check_integrity_on_open(true)
+                .create_with_backend(file)?,
+        };
         Self::new(database, path, None)
     }
 
-    fn open_shared(path: &Path) -> Result<Option<Self>, Error> {
+    fn open_shared(path: &Path, verify: Verify) -> Result<Option<Self>, Error> {
         let file = File::open(path)?;
-        let shared = SharedFile::new(file.try_clone()?)?;
+        let checksums = (verify == Verify::PagesRead).then(Checksums::default);
+        let shared = SharedFile::new(file.try_clone()?, checksums)?;
         let opened = open_beside_node(
-            Database::builder().set_check_integrity_on_open(true),
+            Database::builder().set_check_integrity_on_open(verify == Verify::WholeFile),
             &shared,
         );
         let snapshot = match opened {

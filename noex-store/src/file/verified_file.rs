@@ -14,7 +14,7 @@
 //! One bit has no checksum: the one in redb's header that completes a commit. If it flips between a
 //! crash and the next start, the last commit is undone.
 
-use std::io::{self, ErrorKind};
+use std::io;
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -90,12 +90,7 @@ impl StorageBackend for VerifiedFile {
         }
         self.file.read(offset, out)?;
         self.note_use(offset, out.len());
-        let is_header = offset == 0;
-        if is_header || self.checksums.lock().verify(offset, out) {
-            return Ok(());
-        }
-        let reason = format!("the page at byte {offset} of the file is damaged");
-        Err(io::Error::new(ErrorKind::InvalidData, reason).into())
+        Ok(self.checksums.lock().verify(offset, out)?)
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {

@@ -1,5 +1,6 @@
-//! Tests how much of a file a start reads, and what happens to damage that it does not read.
+//! Tests how much of a file a start or a tool reads, and what happens to damage that it does not read.
 
+use std::fmt::Display;
 use std::fs;
 use std::path::Path;
 
@@ -13,6 +14,16 @@ use crate::stores::conformance::{row, write_all};
 
 const PAGE: usize = 4_096;
 
+const DAMAGES: [fn(&mut [u8], usize); 4] = [
+    // The last row or child is gone.
+    |file, page| file[page + 2] = file[page + 2].wrapping_sub(1),
+    // A key is another one.
+    |file, page| file[page + 500] ^= 1,
+    |file, page| file[page..page + PAGE].fill(0),
+    // The disk has written a valid page to the wrong place.
+    |file, page| file.copy_within(page - PAGE..page, page),
+];
+
 fn url_of(path: &Path) -> String {
     format!("file:{}", path.display())
 }
@@ -24,6 +35,16 @@ fn rows(count: u32, size: usize) -> Vec<Row> {
         ..row("kind", &number.to_be_bytes(), 1)
     };
     (0..count).map(numbered).collect()
+}
+
+/// Long keys make a deep tree out of few rows.
+fn deep_tree() -> Vec<Row> {
+    let mut rows = rows(40, 100);
+    for row in &mut rows {
+        row.key.key = [&[7; 900][..], &row.key.key.0].concat()[..].into();
+        row.due = None;
+    }
+    rows
 }
 
 async fn create_closed(path: &Path, rows: &[Row]) {
@@ -42,10 +63,22 @@ async fn bytes_read_by_a_start(path: &Path) -> usize {
     let run = nodes.start().await;
     nodes.served(None).await;
     let id = nodes.running[&run].process.pid();
-    let counters = fs::read_to_string(format!("/proc/{id}/io")).unwrap();
+    let bytes = bytes_read_by(id);
     nodes.stop(run).await;
+    bytes
+}
+
+fn bytes_read_by(process: impl Display) -> usize {
+    let counters = fs::read_to_string(format!("/proc/{process}/io")).unwrap();
     let bytes = counters.lines().find_map(|it| it.strip_prefix("rchar: "));
     bytes.unwrap().parse().unwrap()
+}
+
+/// Reads as a tool does, on the calling thread.
+async fn read_as_tool(path: &Path, rows: &[Row]) -> Result<Vec<Row>, StoreError> {
+    let keys: Vec<_> = rows.iter().map(|row| row.key.clone()).collect();
+    let reader = noex_store::open_to_read(&url_of(path)).await?;
+    reader.read_existing(&keys).await
 }
 
 /// Returns `false` if the rows can't be read. They must be neither different nor missing.
@@ -109,29 +142,15 @@ async fn contract_c79_a_start_after_a_crash_reads_the_file_once() {
 async fn contract_c79_a_damaged_page_is_neither_served_nor_missing_nor_written_again() {
     let folder = TempDir::new().unwrap();
     let path = folder.path().join("data");
-    // Long keys make a deep tree out of few rows.
-    let mut rows = rows(40, 100);
-    for row in &mut rows {
-        row.key.key = [&[7; 900][..], &row.key.key.0].concat()[..].into();
-        row.due = None;
-    }
+    let rows = deep_tree();
     create_closed(&path, &rows).await;
     let intact = fs::read(&path).unwrap();
-    let damages: [fn(&mut [u8], usize); 4] = [
-        // The last row or child is gone.
-        |file, page| file[page + 2] = file[page + 2].wrapping_sub(1),
-        // A key is another one.
-        |file, page| file[page + 500] ^= 1,
-        |file, page| file[page..page + PAGE].fill(0),
-        // The disk has written a valid page to the wrong place.
-        |file, page| file.copy_within(page - PAGE..page, page),
-    ];
     let mut found_after_the_start = 0;
     for page in (PAGE..intact.len()).step_by(PAGE) {
         if intact[page] == 0 {
             continue;
         }
-        for (number, damage) in damages.iter().enumerate() {
+        for (number, damage) in DAMAGES.iter().enumerate() {
             let case = format!("damage {number} at byte {page}");
             let mut bytes = intact.clone();
             damage(&mut bytes, page);
@@ -172,4 +191,78 @@ async fn change_some(store: &dyn Backend, rows: &[Row]) -> Vec<Row> {
         return changed;
     }
     rows.to_vec()
+}
+
+#[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
+async fn a_tool_reads_little_of_a_large_file_to_show_one_state() {
+    let folder = TempDir::new().unwrap();
+    let path = folder.path().join("data");
+    let rows = rows(3_000, 3_000);
+    create_closed(&path, &rows).await;
+
+    let mut node = None;
+    for case in ["closed", "in use"] {
+        let before = bytes_read_by("thread-self");
+        assert_eq!(read_as_tool(&path, &rows[..1]).await.unwrap(), rows[..1]);
+        let bytes = bytes_read_by("thread-self") - before;
+        assert!(bytes < 1 << 20, "{case}: {bytes} bytes");
+        if node.is_none() {
+            node = Some(noex_store::open(&url_of(&path)).await.unwrap());
+        }
+    }
+}
+
+#[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs a file that its node shares")]
+async fn a_tool_neither_shows_nor_skips_a_damaged_page() {
+    let folder = TempDir::new().unwrap();
+    let path = folder.path().join("data");
+    let rows = deep_tree();
+    create_closed(&path, &rows).await;
+
+    for is_in_use in [false, true] {
+        let _node = match is_in_use {
+            true => Some(noex_store::open(&url_of(&path)).await.unwrap()),
+            false => None,
+        };
+        let intact = fs::read(&path).unwrap();
+        let mut found = 0;
+        for page in (PAGE..intact.len()).step_by(PAGE) {
+            for damage in DAMAGES.iter().filter(|_| intact[page] != 0) {
+                let mut bytes = intact.clone();
+                damage(&mut bytes, page);
+                fs::write(&path, &bytes).unwrap();
+                match read_as_tool(&path, &rows).await {
+                    Ok(read) => assert!(read == rows, "at byte {page}"),
+                    Err(StoreError::Damaged(_)) => found += 1,
+                    Err(error) => panic!("at byte {page}: {error}"),
+                }
+            }
+        }
+        fs::write(&path, intact).unwrap();
+        assert!(found >= 40, "{found}");
+    }
+}
+
+/// The node reuses the pages of the commits that a tool has seen while it opened the file.
+#[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs a file that its node shares")]
+async fn a_tool_finds_no_damage_while_the_node_commits() {
+    let folder = TempDir::new().unwrap();
+    let path = folder.path().join("data");
+    let rows = deep_tree();
+    create_closed(&path, &rows).await;
+    let store = noex_store::open(&url_of(&path)).await.unwrap();
+
+    let commits = tokio::spawn(async move {
+        for version in 1..500 {
+            write_all(&*store, [row("busy", b"key", version)]).await;
+        }
+        store
+    });
+    while !commits.is_finished() {
+        assert!(read_as_tool(&path, &rows).await.unwrap() == rows);
+    }
+    commits.await.unwrap();
 }
