@@ -170,6 +170,9 @@ impl Local for P {
         }
         Some(out)
     }
+    fn task<F: Future<Output = ()> + Send + 'static>(f: F) {
+        actix::spawn(f);
+    }
     fn block_on<F: Future<Output = ()> + Send + 'static>(rt: &str, f: F) {
         let sys = System::new();
         let mt = rt != "ct";
@@ -179,7 +182,7 @@ impl Local for P {
                 v.push(Arbiter::new().handle());
             }
             ARBS.set(v).ok();
-            tokio::spawn(f).await.unwrap();
+            actix::spawn(f).await.unwrap();
         });
         std::process::exit(0);
     }

@@ -214,6 +214,7 @@ fn many_keys(suite: &mut Suite) {
         Ok(())
     });
     let commit = &redb_commit();
+    // This grows with the waiters, because each of them reads the state again after a commit.
     suite.row("call beside waiters", (20, "waiters"), commit, async |n| {
         let account = account(2, 0).await?;
         for _ in 0..n {

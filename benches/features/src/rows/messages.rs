@@ -299,9 +299,24 @@ fn pools(suite: &mut Suite) {
         })
         .await
     });
-    suite.row("any, with all workers busy", size, call, async |n| {
-        let worker = Worker::at(pool(n).await?.any());
-        calls_of(2_000, 2, |i| worker.double(i)).await
+    let sends = &Baseline::new("tokio: sends to each task in turn", async |n| {
+        let actors: Vec<_> = (0..n).map(|_| Actor::start()).collect();
+        for _ in rounds(10_000) {
+            actors.iter().cycle().take(10_000).for_each(Actor::bump);
+            all(n, |i| actors[i as usize].reach(10_000 / n)).await?;
+        }
+        Ok(())
+    });
+    suite.row("any, without an idle worker", size, sends, async |n| {
+        let pool = pool(n).await?;
+        let worker = Worker::at(pool.any());
+        let workers: Vec<_> = pool.iter().map(Worker::at).collect();
+        // No worker runs in between, so only the first `n` casts find an idle one.
+        for _ in rounds(10_000) {
+            (0..10_000).try_for_each(|_| worker.bump())?;
+            all(n, |i| workers[i as usize].double(i)).await?;
+        }
+        Ok(())
     });
     suite.row("next_free, with all workers busy", size, call, async |n| {
         let worker = Worker::at(pool(n).await?.next_free());
