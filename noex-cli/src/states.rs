@@ -77,7 +77,7 @@ pub(crate) fn run(
 
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let printed: Outcome<bool> = runtime.block_on(Box::pin(async {
-        let rows = noex_store::open_to_read(store).await?;
+        let rows = noex_store::open_to_print(store).await?;
         let is_found = print(&*rows, &mut out).await?;
         out.lines.flush()?;
         Ok(is_found)

@@ -21,7 +21,7 @@ const RUNNING_NODES: &str =
 pub(crate) fn list(store: &str, supervisor: &str) -> Outcome<ExitCode> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let rows = runtime.block_on(Box::pin(async {
-        read(&*noex_store::open_to_read(store).await?, supervisor).await
+        read(&*noex_store::open_to_print(store).await?, supervisor).await
     }))?;
 
     let mut ids = Vec::new();

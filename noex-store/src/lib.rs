@@ -3,7 +3,7 @@
 //! This crate is part of `noex`. Programs depend on `noex`, not on this crate.
 //!
 //! `copy`, `backup`, `migrate`, `set_patches`, `keep_primary` and `Retirement` implement `noex store`
-//! commands. The other commands, and the pre-deployment check, use `open_to_read`.
+//! commands. The other commands, and the pre-deployment check, use `open_to_read` or `open_to_print`.
 //!
 //! A backend only executes requests. The logic for batches, retries, leases and claims is in
 //! `noex-durable`.
@@ -22,7 +22,7 @@ mod retirement;
 
 pub use copy::{CopyError, Progress, Step, backup, copy};
 pub use open::{
-    OpenError, host_addrs, keep_primary, migrate, open, open_to_read, set_patches, show_progress,
-    try_open,
+    OpenError, host_addrs, keep_primary, migrate, open, open_to_print, open_to_read, set_patches,
+    show_progress, try_open,
 };
 pub use retirement::{Amounts, Retirement, RetirementError};

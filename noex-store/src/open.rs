@@ -91,13 +91,26 @@ async fn open_or_create(url: &str, opener: Opener) -> Result<Arc<dyn Backend>, O
 }
 
 /// Opens an existing store, whether or not nodes use it. This creates and migrates nothing, and
-/// takes no lease. A file is read as it is at this moment, and its reads block the thread.
+/// takes no lease. A file is verified, and read as it is at this moment. Its reads block the thread.
 ///
 /// # Errors
 /// The same as [`open`].
 pub async fn open_to_read(url: &str) -> Result<Box<dyn Rows>, StoreError> {
+    open_rows(url, Verify::WholeFile).await
+}
+
+/// Like [`open_to_read`], for a tool that only prints rows. It does not verify the whole of a file
+/// first, so damage is an error of the read that meets it.
+///
+/// # Errors
+/// The same as [`open`].
+pub async fn open_to_print(url: &str) -> Result<Box<dyn Rows>, StoreError> {
+    open_rows(url, Verify::PagesRead).await
+}
+
+async fn open_rows(url: &str, verify: Verify) -> Result<Box<dyn Rows>, StoreError> {
     let rows: Box<dyn Rows> = match file_of(url) {
-        Some(path) => Box::new(Snapshot::of_any(&path, Verify::PagesRead)?.ok_or_else(not_shared)?),
+        Some(path) => Box::new(Snapshot::of_any(&path, verify)?.ok_or_else(not_shared)?),
         None => {
             let (written, cleaned) = database_of(url)?;
             postgres::open_to_read(written, &cleaned).await?

@@ -35,7 +35,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 pub(crate) enum Verify {
     /// Each page when it is read, so that a lookup stays quick in a large file.
     PagesRead,
-    /// All pages when the file is opened. A copy thus finds damage in the indexes too.
+    /// All pages when the file is opened. A copy or a check thus finds damage in the indexes too, and
+    /// a change does not stop halfway.
     WholeFile,
 }
 

@@ -77,7 +77,7 @@ fn bytes_read_by(process: impl Display) -> usize {
 /// Reads as a tool does, on the calling thread.
 async fn read_as_tool(path: &Path, rows: &[Row]) -> Result<Vec<Row>, StoreError> {
     let keys: Vec<_> = rows.iter().map(|row| row.key.clone()).collect();
-    let reader = noex_store::open_to_read(&url_of(path)).await?;
+    let reader = noex_store::open_to_print(&url_of(path)).await?;
     reader.read_existing(&keys).await
 }
 
