@@ -38,7 +38,9 @@ impl Deployment {
     }
 
     pub(crate) fn add_host(&mut self, program: &Path, task: &str, sibling_millis: u64) {
-        let mut host = node(program, &format!("host{}", self.hosts.len()), task)
+        let name = format!("host{}", self.hosts.len());
+        let mut host = node(program, &name, task)
+            .variable("HOST_NAME", &name)
             .seed_ports([self.port])
             .variable("NOEX_JOIN_TIMEOUT", "60s")
             .variable("SIBLING_MILLIS", sibling_millis);
@@ -46,6 +48,12 @@ impl Deployment {
             host = host.store(url);
         }
         self.hosts.push(run(&host));
+    }
+
+    /// Adds a host, and waits until the one with the tree knows that it has a successor.
+    pub(crate) fn add_successor(&mut self, program: &Path, task: &str) {
+        self.add_host(program, task, 0);
+        self.command(&format!("host{}", self.hosts.len() - 1));
     }
 
     /// Stops the host before the newest one.

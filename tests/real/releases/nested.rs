@@ -66,19 +66,19 @@ async fn contract_c101_a_tree_moves_to_the_latest_release_and_back_and_logs_its_
     for (task, client) in [("nested-host", &new), ("nested-host-plain", &old)] {
         let mut deployment = Deployment::with_task(client, &new, task, None);
 
-        deployment.add_host(&new, task, 0);
+        deployment.add_successor(&new, task);
         let sent = deployment.command("backlog");
         deployment.stop_old_host().await;
         deployment.check(sent).await;
         assert_eq!(deployment.command("printed"), sent);
 
-        deployment.add_host(&old, task, 0);
+        deployment.add_successor(&old, task);
         let sent = deployment.command("backlog");
         deployment.stop_old_host().await;
         deployment.check(sent).await;
         deployment.check_lost_state().await;
 
-        deployment.add_host(&new, task, 0);
+        deployment.add_successor(&new, task);
         let sent = deployment.command("backlog");
         deployment.stop_old_host().await;
         deployment.check_lost_state().await;

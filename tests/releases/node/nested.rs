@@ -61,6 +61,12 @@ impl Stage {
     #[call]
     fn ping(&self) {}
 
+    /// Returns once this node has heard of a host, which takes its name after it has begun to host.
+    #[call]
+    async fn meet(&self, host: String) {
+        Global(host).wait_for_holder().await.unwrap();
+    }
+
     #[terminate]
     async fn terminate(&mut self) {
         sleep(SLOW).await;
@@ -88,6 +94,8 @@ pub(super) async fn host(has_option: bool) -> Result<(), Box<dyn Error>> {
     };
     let trees = DistributedSupervisor::builder("trees").child(ChildSpec::supervisor("shop", shop));
     trees.start().await?;
+    let name = Global(std::env::var("HOST_NAME")?);
+    Agent::start(|| ()).name(name).await?;
     println!("running");
     shutdown_signal().await;
     Ok(())
@@ -140,6 +148,9 @@ pub(super) async fn send() -> Result<(), Box<dyn Error>> {
                     answer??;
                 }
                 continue;
+            }
+            host if host.starts_with("host") => {
+                front.meet(host.into()).timeout(CALL_TIMEOUT).await?
             }
             other => return Err(format!("there is no command `{other}`").into()),
         }
