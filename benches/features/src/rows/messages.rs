@@ -284,8 +284,12 @@ fn pools(suite: &mut Suite) {
     let call = &tokio_call();
     let size = (4, "workers");
     suite.row("any", size, call, async |n| {
-        let worker = Worker::at(pool(n).await?.any());
-        one_by_one(|i| worker.double(i)).await
+        let pool = pool(n).await?;
+        one_by_one(|i| {
+            let worker = Worker::at(pool.any());
+            async move { worker.double(i).await }
+        })
+        .await
     });
     suite.row("next_free", size, call, async |n| {
         let worker = Worker::at(pool(n).await?.next_free());
@@ -309,11 +313,10 @@ fn pools(suite: &mut Suite) {
     });
     suite.row("any, without an idle worker", size, sends, async |n| {
         let pool = pool(n).await?;
-        let worker = Worker::at(pool.any());
         let workers: Vec<_> = pool.iter().map(Worker::at).collect();
         // No worker runs in between, so only the first `n` casts find an idle one.
         for _ in rounds(10_000) {
-            (0..10_000).try_for_each(|_| worker.bump())?;
+            (0..10_000).try_for_each(|_| Worker::at(pool.any()).bump())?;
             all(n, |i| workers[i as usize].double(i)).await?;
         }
         Ok(())
