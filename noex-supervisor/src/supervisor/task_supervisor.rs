@@ -70,6 +70,9 @@ impl TaskSupervisor {
 
     /// Limits the number of tasks. There is no limit by default.
     ///
+    /// A task counts until the supervisor has seen it exit, which can be a moment after its result
+    /// has arrived. To wait for a free place instead of failing, use [`Task::async_stream`].
+    ///
     /// # Examples
     /// See [`TaskSupervisor::start`].
     pub fn max_children(mut self, tasks: usize) -> Self {
