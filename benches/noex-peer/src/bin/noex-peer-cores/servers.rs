@@ -41,7 +41,7 @@ impl Worker {
 
     #[cast]
     pub fn announce(&self, value: u64) {
-        assert!(Group(&self.topic).publish(&value).is_empty());
+        Group(&self.topic).publish(&value);
     }
 }
 
