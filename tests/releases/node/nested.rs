@@ -150,7 +150,7 @@ pub(super) async fn send() -> Result<(), Box<dyn Error>> {
                 continue;
             }
             host if host.starts_with("host") => {
-                front.meet(host.into()).timeout(CALL_TIMEOUT).await?
+                front.meet(host.into()).timeout(CALL_TIMEOUT).await?;
             }
             other => return Err(format!("there is no command `{other}`").into()),
         }
