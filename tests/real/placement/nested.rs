@@ -38,9 +38,7 @@ impl Deployment {
     }
 
     pub(crate) fn add_host(&mut self, program: &Path, task: &str, sibling_millis: u64) {
-        let name = format!("host{}", self.hosts.len());
-        let mut host = node(program, &name, task)
-            .variable("HOST_NAME", &name)
+        let mut host = node(program, &format!("host{}", self.hosts.len()), task)
             .seed_ports([self.port])
             .variable("NOEX_JOIN_TIMEOUT", "60s")
             .variable("SIBLING_MILLIS", sibling_millis);

@@ -94,7 +94,8 @@ pub(super) async fn host(has_option: bool) -> Result<(), Box<dyn Error>> {
     };
     let trees = DistributedSupervisor::builder("trees").child(ChildSpec::supervisor("shop", shop));
     trees.start().await?;
-    let name = Global(std::env::var("HOST_NAME")?);
+    let node = Node::current().ok_or("there is no node")?;
+    let name = Global(node.id().name().to_string());
     Agent::start(|| ()).name(name).await?;
     println!("running");
     shutdown_signal().await;
