@@ -462,14 +462,14 @@ mod tests {
         let ranges = FileBackend::new(node.file.try_clone().unwrap());
         assert!(ranges.try_lock_range(Unbounded, Unbounded).unwrap());
 
-        let error = Snapshot::of_any(&path, Verify::PagesRead).err().unwrap();
+        let error = Snapshot::of_any(&path, Verify::WholeFile).err().unwrap();
         assert!(matches!(error, StoreError::Unavailable(_)), "{error}");
         assert!(error.to_string().contains("can't be locked"), "{error}");
 
         ranges.unlock_range(Unbounded, Unbounded).unwrap();
         drop(node);
         assert!(
-            Snapshot::of_any(&path, Verify::PagesRead)
+            Snapshot::of_any(&path, Verify::WholeFile)
                 .unwrap()
                 .is_some()
         );
