@@ -9,6 +9,8 @@
 
 use std::task::{Context, Poll, Waker};
 
+use tokio::time::Instant;
+
 use super::{AnyMailbox, Mailbox, PushError};
 use crate::id::Pid;
 use crate::node::LocalNode;
@@ -30,8 +32,8 @@ pub(super) struct PoolWorker {
 #[non_exhaustive]
 pub struct PoolTurn {
     pub number: usize,
-    /// Whether the last search has found no idle worker.
-    pub is_saturated: bool,
+    /// When a complete search found no idle worker, unless one has turned up since.
+    pub saturated_at: Option<Instant>,
 }
 
 impl PoolTurn {

@@ -1,11 +1,15 @@
 //! Pure: which worker of a pool is the least busy.
 //!
 //! A search visits the workers in turn, and ends at the first idle one. If none is idle, the pool is
-//! *saturated*. Until an idle worker turns up again, a large pool then only compares the worker whose
-//! turn it is with a few random ones ("the power of random choices"). They are random because
-//! neighbours get consecutive messages, and so tend to be slow at the same time.
+//! *saturated*. For a short time, a large pool then only compares the worker whose turn it is with a
+//! few random ones ("the power of random choices"). They are random because neighbours get
+//! consecutive messages, and so tend to be slow at the same time.
 
-use noex_core::mailbox::PoolTurn;
+use std::time::Duration;
+
+/// How long samples replace the complete search. If most workers hang, a sample seldom includes one
+/// that has become idle.
+pub(super) const SAMPLING_TIME: Duration = Duration::from_millis(1);
 
 /// How many running workers of a saturated pool are compared.
 const SAMPLE_SIZE: usize = 4;
@@ -17,29 +21,42 @@ const SMALL_POOL_MAX: usize = 8;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Choice {
     pub(super) worker: usize,
-    pub(super) is_idle: bool,
     /// How many workers lose their turn.
     pub(super) skipped: usize,
+    pub(super) sampling: Sampling,
+}
+
+/// Whether the following choices only compare samples.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Sampling {
+    Off,
+    Begins,
+    Continues,
 }
 
 /// Chooses one of `count` workers. `load_of` returns the number of messages that a worker has, or
 /// `None` if it takes no messages. Returns `None` if that is true of all workers.
 pub(super) fn choose(
-    turn: PoolTurn,
+    turn: usize,
+    is_sampling: bool,
     count: usize,
     load_of: impl Fn(usize) -> Option<usize>,
 ) -> Option<Choice> {
-    let first = turn.number % count;
+    let first = turn % count;
     let after = |skipped: usize| (first + skipped) % count;
     let with_load = |skipped| Some((skipped, load_of(after(skipped))?));
 
-    if turn.is_saturated && count > SMALL_POOL_MAX {
-        let distances = (0..count).map(|draw| distance(turn.number, draw, count));
+    if is_sampling && count > SMALL_POOL_MAX {
+        let distances = (0..count).map(|draw| distance(turn, draw, count));
         if let Some((distance, load)) = least(distances.filter_map(with_load).take(SAMPLE_SIZE)) {
             return Some(Choice {
                 worker: after(distance),
-                is_idle: load == 0,
                 skipped: 0,
+                sampling: if load > 0 {
+                    Sampling::Continues
+                } else {
+                    Sampling::Off
+                },
             });
         }
     }
@@ -47,8 +64,12 @@ pub(super) fn choose(
     let (skipped, load) = least((0..count).filter_map(with_load))?;
     Some(Choice {
         worker: after(skipped),
-        is_idle: load == 0,
         skipped,
+        sampling: if load > 0 && count > SMALL_POOL_MAX {
+            Sampling::Begins
+        } else {
+            Sampling::Off
+        },
     })
 }
 
@@ -91,7 +112,8 @@ mod tests {
 
     struct Pool {
         loads: Vec<Option<usize>>,
-        turn: PoolTurn,
+        turn: usize,
+        is_sampling: bool,
         looks: Cell<usize>,
     }
 
@@ -99,18 +121,19 @@ mod tests {
         fn new(loads: impl Into<Vec<Option<usize>>>) -> Self {
             Self {
                 loads: loads.into(),
-                turn: PoolTurn::default(),
+                turn: 0,
+                is_sampling: false,
                 looks: Cell::new(0),
             }
         }
 
         fn send(&mut self) -> Option<usize> {
-            let choice = choose(self.turn, self.loads.len(), |worker| {
+            let choice = choose(self.turn, self.is_sampling, self.loads.len(), |worker| {
                 self.looks.set(self.looks.get() + 1);
                 self.loads[worker]
             })?;
-            self.turn.advance(1 + choice.skipped);
-            self.turn.is_saturated = !choice.is_idle;
+            self.turn += 1 + choice.skipped;
+            self.is_sampling = choice.sampling != Sampling::Off;
             *self.loads[choice.worker].as_mut().unwrap() += 1;
             Some(choice.worker)
         }

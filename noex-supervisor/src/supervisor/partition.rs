@@ -9,10 +9,11 @@ use noex_core::{CallError, LocalNode, Pid};
 use noex_gen_server::detailed::Addressee;
 use noex_gen_server::{Address, Dest, GenServer, Start, Whereis};
 use serde::Serialize;
+use tokio::time::Instant;
 
 use super::child_spec::ChildSpec;
 use super::dynamic::DynamicSupervisorClient;
-use super::least_busy::{choose, mix};
+use super::least_busy::{SAMPLING_TIME, Sampling, choose, mix};
 use super::next_free::NextFree;
 use super::server::{Supervisor, SupervisorBuilder};
 
@@ -192,10 +193,10 @@ impl PartitionSupervisor {
     /// message is sent between the calls. Partitions that are being restarted are skipped, unless
     /// all of them are being restarted.
     ///
-    /// The search ends at the first idle partition. If none is idle, it looks at all of them. A pool
-    /// of more than eight partitions then only compares four running ones for each message, the next
-    /// in turn and three at random, until one of those is idle. So the choice costs the same in a
-    /// busy pool of any size, and the mailboxes stay about equally long.
+    /// The search ends at the first idle partition. If none is idle, it looks at all of them. For up
+    /// to a millisecond, a pool of more than eight partitions then only compares four running ones
+    /// for each message: the next in turn and three at random. That keeps the choice cheap in a busy
+    /// pool, and the mailboxes stay about equally long.
     ///
     /// Like [`of`](Self::of), this method returns an address, not a pid. The address always refers
     /// to the same partition, and stays valid when the partition is restarted.
@@ -238,15 +239,22 @@ impl PartitionSupervisor {
             next.advance(usize::from(turn == Turn::Take));
         });
         let load_of = |number: usize| load_of(node, &self.partitions[number]);
-        let Some(choice) = choose(begin, self.partitions.len(), load_of) else {
+        let is_sampling = begin
+            .saturated_at
+            .is_some_and(|at| at.elapsed() < SAMPLING_TIME);
+        let Some(choice) = choose(begin.number, is_sampling, self.partitions.len(), load_of) else {
             return &self.partitions[0];
         };
 
-        let is_saturated = !choice.is_idle;
-        if turn == Turn::Take && (choice.skipped > 0 || is_saturated != begin.is_saturated) {
+        let saturated_at = match choice.sampling {
+            Sampling::Off => None,
+            Sampling::Begins => Some(Instant::now()),
+            Sampling::Continues => begin.saturated_at,
+        };
+        if turn == Turn::Take && (choice.skipped > 0 || saturated_at != begin.saturated_at) {
             node.change_turn(keeper, &|next| {
                 next.advance(choice.skipped);
-                next.is_saturated = is_saturated;
+                next.saturated_at = saturated_at;
             });
         }
         &self.partitions[choice.worker]

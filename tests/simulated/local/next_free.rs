@@ -99,6 +99,26 @@ async fn contract_c98_any_takes_turns_among_equally_busy_workers_before_anything
 }
 
 #[tokio::test(start_paused = true)]
+async fn after_a_burst_any_finds_the_only_worker_that_does_not_hang() {
+    let _node = Node::start_local().await;
+    let (pool, _supervisor, _items) = start(256).await;
+    for (number, worker) in pool.iter().enumerate() {
+        let time = if number == 200 { SECOND } else { 60 * SECOND };
+        Worker::at(worker).put(0, time).unwrap();
+    }
+    sleep(MILLI).await;
+    for _ in 0..10 {
+        Worker::at(pool.any()).put(0, Duration::ZERO).unwrap();
+    }
+
+    sleep(2 * SECOND).await;
+    for item in 0..20 {
+        assert_eq!(Worker::at(pool.any()).work(item, MILLI).await, Ok(200));
+        sleep(MILLI).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn contract_c98_next_free_gives_calls_to_free_workers_in_the_order_of_arrival() {
     let _node = Node::start_local().await;
     let (pool, _supervisor, items) = start(4).await;
