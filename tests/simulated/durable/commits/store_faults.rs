@@ -118,7 +118,7 @@ fn damage(rows: &mut AuxiliaryRows, world: &mut World) {
         }
     }
     for message in rows.own.values_mut().flatten() {
-        if message.due.is_parked() {
+        if message.is_parked() {
             world.count("parked");
         } else if message.failures > 0 && world.is_lasting(id_in(&message.data)) {
             message.failures = message.failures.max(FAILURES_MAX);
