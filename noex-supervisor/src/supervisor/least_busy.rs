@@ -1,9 +1,9 @@
 //! Pure: which worker of a pool is the least busy.
 //!
 //! A search visits the workers in turn, and ends at the first idle one. If none is idle, the pool is
-//! *saturated*. For a short time, a large pool then only compares the worker whose turn it is with a
-//! few random ones ("the power of random choices"). They are random because neighbours get
-//! consecutive messages, and so tend to be slow at the same time.
+//! *saturated*. For the next `SAMPLING_TIME`, a large pool compares only a sample: the next worker in
+//! round-robin order and three random workers ("the power of random choices"). The sample is random
+//! because adjacent workers get consecutive messages, and so tend to be slow at the same time.
 
 use std::time::Duration;
 
