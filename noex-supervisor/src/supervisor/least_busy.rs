@@ -187,6 +187,14 @@ mod tests {
     }
 
     #[test]
+    fn only_a_complete_search_of_a_large_pool_begins_the_sampling_time() {
+        let after = |is_sampling, count| choose(0, is_sampling, count, |_| Some(1)).unwrap();
+        assert_eq!(after(false, 256).sampling, Sampling::Begins);
+        assert_eq!(after(true, 256).sampling, Sampling::Continues);
+        assert_eq!(after(false, SMALL_POOL_MAX).sampling, Sampling::Off);
+    }
+
+    #[test]
     fn after_one_idle_worker_was_found_no_other_is_missed() {
         let mut pool = Pool::new([Some(1); 256]);
         pool.send();
