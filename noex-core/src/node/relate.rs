@@ -64,6 +64,14 @@ impl LocalNode {
             .is_some_and(|process| process.relations().lock().has_watcher(watcher, monitor))
     }
 
+    /// Returns `true` if `process`, which is on this node, will receive the exit signal of `other`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_linked(&self, process: Pid, other: Pid) -> bool {
+        self.process(process)
+            .is_some_and(|process| process.relations().lock().is_linked_to(other))
+    }
+
     /// Returns `true` if `process` has a monitor in either direction or a link besides that to its
     /// parent, or has ever had a cluster-wide name, joined a group or watched one.
     #[doc(hidden)]

@@ -260,8 +260,7 @@ impl RemoteChild {
         while let Some(spawner) = self.choose_spawner(&node, &excluded, &mut turn)? {
             match Spawner::start_child(&node, spawner.creation(), &request).await {
                 Ok(ChildReply::Started(pid)) => {
-                    // The child's own `Link` is lost if the session ends right after the reply.
-                    node.link(parent, pid);
+                    ensure_link(&node, parent, pid);
                     if let Some(failed_nodes) = &self.failed_nodes {
                         failed_nodes.lock().started(spawner);
                     }
@@ -485,6 +484,15 @@ impl RemoteChild {
                 );
             }
         }
+    }
+}
+
+/// Links a started child whose own `Link` may be lost, because the session has ended right after
+/// the reply. No other child is linked again: an exiting one would answer with `NoProcess`, which
+/// can overtake its real exit reason.
+fn ensure_link(node: &LocalNode, parent: Pid, child: Pid) {
+    if child.creation() != node.creation() && !node.is_linked(parent, child) {
+        node.link(parent, child);
     }
 }
 

@@ -25,6 +25,7 @@ mod kept_mailboxes;
 mod restarts;
 mod default_restarts;
 mod blocked_starts;
+mod remote_children;
 mod singletons;
 mod blocking;
 mod endings;
