@@ -487,9 +487,9 @@ impl RemoteChild {
     }
 }
 
-/// Links a started child whose own `Link` may be lost, because the session has ended right after
-/// the reply. No other child is linked again: an exiting one would answer with `NoProcess`, which
-/// can overtake its real exit reason.
+/// Links a started child, unless its own `Link` is in place. That is lost if the session ends right
+/// after the reply. An exiting child would answer a needless link with `NoProcess`, which can
+/// overtake its real exit reason.
 fn ensure_link(node: &LocalNode, parent: Pid, child: Pid) {
     if child.creation() != node.creation() && !node.is_linked(parent, child) {
         node.link(parent, child);
