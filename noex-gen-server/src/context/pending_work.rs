@@ -10,7 +10,7 @@ use noex_core::inspect::MessageKind;
 use noex_core::mailbox::Info;
 use noex_core::process::Contained;
 use noex_core::trace::Step;
-use noex_core::{ExitReason, LocalNode, Pid, TimerRef, TraceContext};
+use noex_core::{ExitReason, LocalNode, Pid, ReplyTo, TimerRef, TraceContext};
 use once_cell::race::OnceBox;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -58,6 +58,8 @@ pub(super) struct State {
     hibernate: bool,
     /// Whether the server follows a `StopRequest`.
     is_asked_to_stop: bool,
+    /// The call that has told an entity to stop.
+    stop_reply: Option<ReplyTo<Pid>>,
     /// Only set for a distributed child.
     seat: Option<Seat>,
     /// The item of a stream that is being handled.
@@ -166,6 +168,22 @@ impl LazyWork {
     pub(crate) fn is_asked_to_stop(&self) -> bool {
         self.get()
             .is_some_and(|work| work.state.lock().is_asked_to_stop)
+    }
+
+    /// Keeps the call that stops an entity open, so that it fails if the entity does. Its caller
+    /// only learns the pid from the reply, which is too late for a monitor.
+    pub(crate) fn keep_stop_reply(&self, reply: ReplyTo<Pid>) {
+        self.get_or_create().state.lock().stop_reply = Some(reply);
+    }
+
+    /// Answers that call, if there is one, because the entity has stopped cleanly.
+    pub(crate) fn confirm_stop(&self, pid: Pid) {
+        if let Some(reply) = self
+            .get()
+            .and_then(|work| work.state.lock().stop_reply.take())
+        {
+            reply.send(pid);
+        }
     }
 
     /// Returns the activity of a durable server that ends. It is only recorded once the server has

@@ -248,7 +248,7 @@ pub fn retry(refused_by: Option<Pid>) -> HolderChange {
 }
 
 /// Returns the pid of an entity, after it has handled all earlier messages. If there is a `stop`
-/// reason, the entity then stops.
+/// reason, the entity then stops, and only answers once it has run `terminate`.
 ///
 /// # Errors
 /// See [`Call`](crate::Call).
@@ -270,12 +270,16 @@ pub(crate) struct Locate {
     pub(crate) reply: ReplyTo<Pid>,
 }
 
-/// Answers a [`Locate`] for the entity `pid`. Returns a reason if the entity must stop.
-pub(crate) fn answer_locate(inbound: Inbound, pid: Pid) -> Option<ExitReason> {
+/// Answers a [`Locate`] for the entity `pid`, unless it asks for a stop. Such a request is returned
+/// with its reason.
+pub(crate) fn answer_locate(inbound: Inbound, pid: Pid) -> Option<(ExitReason, ReplyTo<Pid>)> {
     // If decoding fails, the caller receives the error.
     let Locate { stop, reply } = inbound.decode().ok()?;
-    reply.send(pid);
-    stop
+    let Some(reason) = stop else {
+        reply.send(pid);
+        return None;
+    };
+    Some((reason, reply))
 }
 
 /// A placeholder server type for sending [`Locate`] to an entity of any type. There are no servers

@@ -139,7 +139,11 @@ fn take_stop(process: &dyn ServerProcess) -> Option<ExitReason> {
         false
     })?;
     // A durable server would hold the reply until it has a state to store.
-    effects::immediately(|| answer_locate(*request, process.pid()))
+    effects::immediately(|| {
+        let (reason, reply) = answer_locate(*request, process.pid())?;
+        reply.send(process.pid());
+        Some(reason)
+    })
 }
 
 /// Returns `true` for a cast, and for a call that its caller still waits for.

@@ -391,7 +391,7 @@ impl<'a> Intake<'a> {
             if inbound.protocol() == moving_timers::PROTOCOL && !inbound.is_call() {
                 return self.take_moved_timers(&inbound);
             }
-            return match handle_other_protocol(*inbound, self.pid) {
+            return match handle_other_protocol(*inbound, self.pid, self.work) {
                 Some(reason) => self.stop(reason),
                 None => Next::Nothing,
             };
@@ -519,7 +519,7 @@ fn wait_for_commit(call: Inbound, keeper: &dyn Keeper) {
 /// Handles a message whose protocol is not one of the server's: answers a `Locate`, and rejects
 /// anything else. Returns a reason if the server must stop.
 #[cold]
-fn handle_other_protocol(inbound: Inbound, pid: Pid) -> Option<ExitReason> {
+fn handle_other_protocol(inbound: Inbound, pid: Pid, work: &LazyWork) -> Option<ExitReason> {
     if inbound.protocol() != protocol_of::<AnyEntity>() {
         if !is_wake_up(inbound.protocol()) {
             announce_undecodable(inbound.is_call(), &CallError::WrongServer);
@@ -527,7 +527,9 @@ fn handle_other_protocol(inbound: Inbound, pid: Pid) -> Option<ExitReason> {
         inbound.fail(&CallError::WrongServer);
         return None;
     }
-    answer_locate(inbound, pid)
+    let (reason, reply) = answer_locate(inbound, pid)?;
+    work.keep_stop_reply(reply);
+    Some(reason)
 }
 
 #[cold]

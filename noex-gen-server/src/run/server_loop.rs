@@ -274,6 +274,7 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
         let is_asked = self.cx.lazy_work().is_asked_to_stop();
         if const { S::STATE_CODEC.is_some() && !is_durable::<S>() } && is_asked {
             self.leave_timers(&reason);
+            self.cx.lazy_work().confirm_stop(self.cx.pid());
             let state = State::new(P::into_box(state.into_inner()));
             self.end(Cause::Asked, Some(&reason), Some(state));
             return reason;
@@ -282,6 +283,7 @@ impl<S: GenServer, O: ExitHook> ServerLoop<S, O> {
         if let Err(panic) = state.try_drop() {
             return self.give_up(ExitReason::Panic(panic).into());
         }
+        self.cx.lazy_work().confirm_stop(self.cx.pid());
         if const { is_durable::<S>() } {
             self.cx.keeper().dropped_state();
         }

@@ -16,6 +16,7 @@ mod versions;
 mod keys;
 mod held;
 mod destructors;
+mod failed_stops;
 mod user_panics;
 mod init_errors;
 mod log_lines;
