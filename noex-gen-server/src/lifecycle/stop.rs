@@ -174,7 +174,10 @@ fn outcome(asked: &ExitReason, ended: ExitReason) -> Result<(), CallError> {
 async fn stop_entity(id: KeyedId, reason: ExitReason, timeout: Duration) -> Result<(), CallError> {
     let node = LocalNode::current().ok_or(CallError::NoNode)?;
     let began = tokio::time::Instant::now();
-    let pid = locate(&id, Some(reason.clone()), timeout).await?;
+    let pid = match locate(&id, Some(reason.clone()), timeout).await {
+        Err(CallError::Exited(ended)) => return outcome(&reason, ended),
+        located => located?,
+    };
     match runtime::timeout(timeout.saturating_sub(began.elapsed()), node.ended(pid)).await {
         Ok(ExitReason::NoProcess) => Ok(()),
         Ok(ExitReason::NoConnection) => Err(CallError::NoConnection { sent: true }),

@@ -25,7 +25,8 @@ impl Fragile {
     }
 
     #[terminate]
-    fn close(&self) {
+    async fn close(&self) {
+        sleep(secs(2)).await;
         self.step("terminate");
     }
 }
@@ -53,4 +54,20 @@ async fn a_stop_reports_the_panic_of_an_entity_to_callers_on_all_nodes() {
             assert_eq!(&*panic.message, step);
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stop_succeeds_if_an_orderly_exit_signal_interrupts_terminate() {
+    let node = Node::start_local().await;
+    Fragile::host(()).start().await.unwrap();
+    let entity = Fragile::of("none");
+    let pid = entity.locate().await.unwrap().pid();
+
+    let interrupt = async {
+        sleep(secs(1)).await;
+        let local = node.local();
+        local.exit(local.pid(), pid, ExitReason::Shutdown).unwrap();
+    };
+    let (stopped, ()) = tokio::join!(entity.stop(), interrupt);
+    assert_eq!(stopped, Ok(()));
 }
