@@ -4,8 +4,8 @@
 #
 # usage: scripts/starter.sh NOEX
 #
-# NOEX is the built program `noex`. It needs curl. With the CARGO_TARGET_DIR of tutorial.sh, only the
-# project itself is built, because its dependencies have the same features and profile.
+# NOEX is the built program `noex`. It needs curl. With the CARGO_TARGET_DIR of tutorial.sh, it reuses
+# the dependencies that have the same features in both projects.
 set -euo pipefail
 noex=$(realpath "${1?usage: scripts/starter.sh NOEX}")
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
