@@ -64,7 +64,7 @@ impl LocalNode {
             .is_some_and(|process| process.relations().lock().has_watcher(watcher, monitor))
     }
 
-    /// Returns `true` if `process`, which is on this node, will receive the exit signal of `other`.
+    /// Returns `true` if `process`, which is on this node, has a link to `other`.
     #[doc(hidden)]
     #[must_use]
     pub fn is_linked(&self, process: Pid, other: Pid) -> bool {

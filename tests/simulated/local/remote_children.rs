@@ -1,4 +1,4 @@
-//! A remote child whose exit races with the end of its start, on a runtime with real threads.
+//! A supervisor gets the real exit reason of a remote child that exits right after `init`.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -32,7 +32,7 @@ struct Brief;
 #[noex::server]
 impl Brief {
     async fn init(cx: &mut Context<Self>) -> Self {
-        // From here on, it has a task of its own, and runs ahead of its supervisor.
+        // After a yield, the child exits before its supervisor learns that it has started.
         tokio::task::yield_now().await;
         STARTS.fetch_add(1, Ordering::SeqCst);
         cx.send_after_to(cx.node().pid(), Duration::from_hours(1), SlowDrop);
